@@ -18,10 +18,15 @@
  *     request('approval')      if the view has the signal: store that the step has taken it, and then resolve it
  *                              otherwise: wait
  *
- * That `wait` fails, because its condition is that the run has no message that the view lacks. The driver then folds
- * the signal and asks again, so the outcome is the same. A timeout is stored under the same condition for signals, so
- * the order of the log decides between the two. A signal that no step takes stays in the record as unread. A success
- * is stored under that condition too, so a signal that may start the run again is never missed.
+ * That `wait` fails, because the run has a message that the view lacks. The driver then folds the signal and asks again,
+ * so the outcome is the same. These events, if the view lacks them, make a write fail:
+ *
+ *     any write                        a cancellation, or another worker's claim
+ *     a `wait`                         also a signal or a child's report
+ *     a timeout, a success, a restart  also a signal, so that the order of the log decides
+ *
+ * A step's result does not yield to a signal. In a race of the two, the signal wins if the driver folds it before the
+ * result is stored. It normally does so at once. A signal that no step takes stays in the record as unread.
  */
 import { backoffOf, type Failure, isLastAttempt, withFailure } from './attempts.ts';
 import { type CalledStep, CalledSteps } from './called-steps.ts';
@@ -350,7 +355,11 @@ export class RunMachine {
     this.phase = { kind: 'pausing', untilMs: this.clusterMs + pauseMs };
   }
 
-  /** The handler gets all that is recorded before anything new happens, because it may then need no further step. */
+  /**
+   * In this order: give the handler what is recorded, because it may then need no further step; claim the run; store
+   * outcomes; call functions; look after children; and then stay, or hand the run to a timer. Any of these can find a
+   * fault, which ends the phase. See called-steps.ts for the states of a step.
+   */
   private replay(): Action | undefined {
     const { steps } = this;
     const resolved = steps.resolveNext();
@@ -360,7 +369,7 @@ export class RunMachine {
     if (!this.hasClaim && (steps.in('new').size > 0 || this.unsaved.needsOwnWrite || isVisible)) return this.claim();
     this.startNewSteps();
     if (!this.isReplaying) return undefined;
-    const action = this.timeOutStep() ?? this.storeOutcomes(this.findIdleEnds()) ?? this.call() ?? this.delegate();
+    const action = this.timeOutStep() ?? this.storeOutcomes(this.advanceIdleSteps()) ?? this.call() ?? this.delegate();
     if (action !== undefined || !this.isReplaying) return action;
     // A step that has only started is not worth a write, unless the run is slow or leaves this worker.
     const isReleased = this.isStopping && steps.in('ready').size > 0 && steps.in('running').size === 0;
@@ -407,7 +416,7 @@ export class RunMachine {
         if (bytes > TASK_LIMITS.valueBytes) this.fault(valueTooLarge(`the number of children of step "${step.name}"`));
         if (!hasRoom(this.view, bytes)) this.fault(runTooLarge(`step "${step.name}"`));
         if (!this.isReplaying) return;
-        this.unsaved.startStep(record, bytes);
+        this.unsaved.keepStep(record, bytes);
         this.visibleMs = Math.min(this.visibleMs, this.nowMs + VISIBLE_AFTER_MS);
       }
       this.place(step);
@@ -435,7 +444,7 @@ export class RunMachine {
   }
 
   /** Returns the `idle` steps that have ended, with the time of that. A step whose backoff has ended becomes `ready`. */
-  private findIdleEnds(): Ended[] {
+  private advanceIdleSteps(): Ended[] {
     const { view, clusterMs, quiet } = this;
     if (quiet?.messages === view.messages && clusterMs < quiet.untilMs) return [];
     const ends: Ended[] = [];
@@ -454,11 +463,11 @@ export class RunMachine {
     return ends;
   }
 
-  /** Returns the time of the signal that a wait takes, if there is one. */
+  /** Notes which signal a wait takes and which it refuses as invalid. Returns the time of the first, if there is one. */
   private chooseSignal(step: CalledStep): number | undefined {
     const wait = this.recordOf(step.name);
     const [signal, changed] = nextSignal(this.view.record, wait, this.terms.checkSignal);
-    if (changed !== wait) this.unsaved.startStep(...sized(changed));
+    if (changed !== wait) this.unsaved.keepStep(...sized(changed));
     step.signalKey = signal && keyOfSignal(signal);
     return signal?.atMs;
   }
@@ -527,7 +536,7 @@ export class RunMachine {
       if (unstarted > 0) this.fault(limitError(`a run can have at most ${TASK_LIMITS.openChildren} open children`));
       this.rest(step);
     }
-    return this.isReplaying ? this.storeOutcomes(this.findIdleEnds()) : undefined;
+    return this.isReplaying ? this.storeOutcomes(this.advanceIdleSteps()) : undefined;
   }
 
   private hasRoomForChildren(count: number): boolean {

@@ -57,7 +57,8 @@ export class UnsavedChanges {
     this.fields = { ...this.fields, ...fields };
   }
 
-  startStep(step: StepRecord, bytes: number): void {
+  /** The step has started, or has changed without an outcome. */
+  keepStep(step: StepRecord, bytes: number): void {
     this.bytes += bytes - (this.steps.get(step.name)?.[1] ?? 0);
     this.steps.set(step.name, [step, bytes]);
   }
