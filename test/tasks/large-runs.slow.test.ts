@@ -98,8 +98,9 @@ for (const limit of [{ maxAgeMs: DAY }, { maxEvents: 50 }, { maxBytes: 100_000 }
     await pass(DAY);
     await stop();
     await pass(4 * DAY);
-    await run.send('go', true);
     kit.work(AGENT, handler);
+    await kit.cluster.advanceTime(HOUR);
+    await run.send('go', true);
     assert.deepEqual([await run.result(), calls], [true, [0, 1, 2]]);
     await pass(4 * DAY);
     assert.deepEqual(await eventsOf(kit), []);
