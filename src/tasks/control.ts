@@ -109,7 +109,7 @@ function reopenedSteps(run: InspectedRun, mode: 'retry' | 'continue'): StepRecor
 function retriedRecord(run: InspectedRun, mode: RetryMode): RunRecord {
   const { view, basis } = run;
   const { record } = view;
-  const fresh = { signals: [], progress: undefined, reports: undefined };
+  const fresh = { signals: [], forgottenThrough: basis.endId, progress: undefined, reports: undefined };
   return {
     ...record,
     threwAfter: mode === 'retry' ? record.threwAfter : undefined,

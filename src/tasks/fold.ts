@@ -37,7 +37,7 @@ import {
   valueTooLarge,
 } from './record.ts';
 import { foreignData, type RunEvent, workerData } from './run-events.ts';
-import { type KnownSignal, keyOfSignal, knownSignal, signalAddress } from './signals.ts';
+import { type KnownSignal, keyOfSignal, knownSignal, signalAddress, signalNameOf } from './signals.ts';
 
 export interface RunView extends RunName {
   readonly record: RunRecord;
@@ -117,8 +117,15 @@ export function foldRun(name: RunName, given: readonly RunEvent[], endId: string
   applyMessages(view, events, endId);
   // A due copy is read beside its original.
   view.readBytes += RECORD_EVENT_BYTES * given.filter(({ type }) => type === 'wait' || type === 'began').length;
+  if (view.base !== undefined && !view.defect && view.record.steps.some(lacksSignal.bind(undefined, view)))
+    view.record.isDamaged = true;
   if (view.record.isDamaged) view.defect = { name: 'Erased', message: "a part of the run's record was erased" };
   return view;
+}
+
+/** The handler would otherwise take the wait for one that has timed out. */
+function lacksSignal(view: RunView, step: StepRecord): boolean {
+  return step.kind === 'waitFor' && step.value !== undefined && !signalKeyed(view, signalNameOf(step), step.value);
 }
 
 /** About the size of a short record with its event. */

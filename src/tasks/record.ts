@@ -118,6 +118,8 @@ export interface RunRecord extends Attempts {
   /** In the order in which they started. */
   readonly steps: readonly StepRecord[];
   readonly signals: readonly (readonly [name: string, atMs: number, value?: unknown, marks?: SignalMarks])[];
+  /** Set by a retry with `restart`, which forgets the signals up to this event id. Their ids can be used again. */
+  readonly forgottenThrough?: string | undefined;
   /** The record has absorbed every message up to this event id. */
   readonly readThrough: string;
   /** Set if a part of a large record was erased. The run cannot continue, because it would repeat those steps. */

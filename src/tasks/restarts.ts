@@ -1,16 +1,29 @@
 /** The records with which a run begins again under its id. Its steps get new idempotency keys. */
-import type { RunRecord, StartInput } from './record.ts';
+import { hasEnded, type RunRecord, type StartInput } from './record.ts';
 import { unreadSignals } from './signals.ts';
 
 export function restartedRecord(record: RunRecord, start: StartInput, signals: RunRecord['signals']): RunRecord {
-  const { startId, tags, parent, traceparent, createdMs, startedMs, restarts = 0, readThrough } = record;
-  const kept = { startId, tags, parent, traceparent, createdMs, startedMs, readThrough };
+  const {
+    startId,
+    tags,
+    parent,
+    traceparent,
+    createdMs,
+    startedMs,
+    restarts = 0,
+    forgottenThrough,
+    readThrough,
+  } = record;
+  const kept = { startId, tags, parent, traceparent, createdMs, startedMs, forgottenThrough, readThrough };
   return { ...kept, input: start.input, isValidated: start.isValidated, restarts: restarts + 1, steps: [], signals };
 }
 
-/** A spare signal only stood in for an invalid one, and would be a second answer to the next wait. */
+/** A signal without an id is meant for one wait. If that has ended without it, it must not answer the next. */
 export function signalsToKeep(record: RunRecord): RunRecord['signals'] {
-  return unreadSignals(record).filter(([, , , marks]) => marks?.spareId === undefined);
+  const unread = unreadSignals(record);
+  if (unread.length === 0) return unread;
+  const ended = new Set(record.steps.flatMap((step) => (step.kind === 'waitFor' && hasEnded(step) ? step.name : [])));
+  return unread.filter(([name, , , { id, spareId } = {}]) => id !== undefined || (!spareId && !ended.has(name)));
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Sends a signal to a run, and says whether it counts. */
 import { FlotillaError, invalidArgument } from '../base/index.ts';
 import { changeRun, type Decision, ownEvents, reopening } from './change.ts';
-import { type InspectedRun, runNotFound } from './describe.ts';
+import { runNotFound } from './describe.ts';
 import { hasRoom, type RunView, stepNamed } from './fold.ts';
 import { type RunName, runNamespace, TAGS, TASK_LIMITS, VALIDATED_KEY } from './layout.ts';
 import {
@@ -13,10 +13,10 @@ import {
   type StepChanges,
   valueTooLarge,
 } from './record.ts';
-import { restartedRecord } from './restarts.ts';
+import { restartedRecord, signalsToKeep } from './restarts.ts';
 import { foreignData, type NewRunEvent, type RunEvent, runEvent, workerData } from './run-events.ts';
 import { handledSignals, keyOfSignal, knownSignal, type SignalCheck, signalAddress } from './signals.ts';
-import { anyRecord, type RunFilter, type RunStore } from './store.ts';
+import { anyRecord, loadRun, type RunFilter, type RunStore } from './store.ts';
 
 export interface Sending {
   /** The event that starts the run if it does not exist or has succeeded. The signal must have an id. */
@@ -72,41 +72,47 @@ function requireRoom(view: RunView, signal: Signal): void {
   if (!hasRoom(view, jsonBytes(signal))) throw new FlotillaError('LIMIT_REACHED', runTooLarge('the signal').message);
 }
 
-function enqueue(store: RunStore, name: RunName, signal: Signal, start: NewRunEvent | undefined): Promise<boolean> {
+async function enqueue(
+  store: RunStore,
+  name: RunName,
+  signal: Signal,
+  start: NewRunEvent | undefined,
+): Promise<boolean> {
   const repetitions: RunFilter = { glob: [runNamespace(name)], tags: [signalTag(name, signal)] };
-  const isRepetition = (event: RunEvent): boolean => {
-    const stored = foreignData(event)?.value as Partial<Signal> | undefined;
-    return stored?.name === signal.name && stored.id === signal.id;
+  const conflicts = [anyRecord(name, 'cancel'), repetitions];
+  const starting = async (): Promise<Decision<boolean | undefined>> => {
+    if (start === undefined) throw runNotFound(name);
+    // A run that does not exist gives no basis, so that of a read before another look must do.
+    const { basis } = await store.read(repetitions);
+    if ((await loadRun(store, name)) !== undefined) return { result: undefined };
+    return {
+      result: true,
+      write: { batches: [[start, signalEvent(name, signal, start.tags ?? [])]], conflicts, basis },
+    };
   };
-  // A run that does not exist gives no basis, so that of a search from before the inspection must do.
-  let earlier: Awaited<ReturnType<RunStore['read']>>['basis'] | undefined;
-  const decide = async (run: InspectedRun | undefined): Promise<Decision<boolean | undefined>> => {
-    const { events, basis: searched } = await store.read(repetitions);
-    const basis = run?.basis ?? earlier;
-    earlier = searched;
-    if (events.some(isRepetition)) return { result: true };
-    const conflicts = [anyRecord(name, 'cancel'), repetitions];
-    if (run === undefined) {
-      if (start === undefined) throw runNotFound(name);
-      const batches = [[start, signalEvent(name, signal, start.tags ?? [])]];
-      return basis === undefined ? { result: undefined } : { result: true, write: { batches, conflicts, basis } };
-    }
-    const { record } = run.view;
+  const isStored = await changeRun(store, name, async (run) => {
+    if (run === undefined) return await starting();
+    const { view, basis } = run;
+    const { record } = view;
+    const { events } = await store.read(repetitions);
+    const sinceId = record.forgottenThrough ?? record.startId;
+    if (events.some((event) => event.id > sinceId && isSame(event, signal))) return { result: true };
     if (run.state === 'succeeded' && start !== undefined) {
       const { tags = [] } = start;
-      const ended = { ...record, tags, parent: undefined, readThrough: run.basis.endId };
-      const again = restartedRecord(ended, startInputOf(start), []);
+      const ended = { ...record, tags, parent: undefined, readThrough: basis.endId };
+      const again = restartedRecord(ended, startInputOf(start), signalsToKeep(record));
       return { result: true, write: reopening(run, again, signalEvent(name, signal, tags)) };
     }
     if (run.outcome !== undefined) return { result: false };
-    requireRoom(run.view, signal);
-    return {
-      result: true,
-      write: { batches: [[signalEvent(name, signal, record.tags)]], conflicts, basis: run.basis },
-    };
-  };
-  const attempt = async (): Promise<boolean> => (await changeRun(store, name, decide)) ?? (await attempt());
-  return attempt();
+    requireRoom(view, signal);
+    return { result: true, write: { batches: [[signalEvent(name, signal, record.tags)]], conflicts, basis } };
+  });
+  return isStored ?? (await enqueue(store, name, signal, start));
+}
+
+function isSame(event: RunEvent, { name, id }: Signal): boolean {
+  const stored = foreignData(event)?.value as Partial<Signal> | undefined;
+  return stored?.name === name && stored.id === id;
 }
 
 async function sendFirst(

@@ -34,18 +34,25 @@ export class Fenced extends Error {
   override readonly name = 'Fenced';
 }
 
+type ClaimContext = Pick<Claim, 'client' | 'store' | 'longestTimerMs'>;
+
 export class Claim {
   readonly view: RunView;
   readonly delivery: Delivery;
   readonly namespace: string;
   readonly store: RunStore;
   readonly client: TaskClient;
+  readonly longestTimerMs: () => Promise<number>;
+  /** A time that the cluster's clock has reached. */
+  reachedMs: number;
   /** As of the last read. */
   private erasureGeneration: number;
   /** The id of this worker's last `began`. */
   private claimId: string | undefined;
 
-  constructor(client: TaskClient, store: RunStore, delivery: Delivery, { view, basis }: LoadedRun) {
+  constructor({ client, store, longestTimerMs }: ClaimContext, delivery: Delivery, { view, basis }: LoadedRun) {
+    this.longestTimerMs = longestTimerMs;
+    this.reachedMs = Math.max(view.recordMs, delivery.event.timestamp.getTime());
     this.client = client;
     this.store = store;
     this.delivery = delivery;
@@ -163,7 +170,9 @@ export class Claim {
     const fence = claimId === undefined ? anyRecord(view, 'cancel', 'step') : this.filter(FENCE_TYPES);
     this.delivery.signal.throwIfAborted();
     try {
-      return await send(conditionOf([fence, ...unless], { endId, erasureGeneration }));
+      const receipt = await send(conditionOf([fence, ...unless], { endId, erasureGeneration }));
+      this.reachedMs = receipt.timestampMs ?? this.reachedMs;
+      return receipt;
     } catch (error) {
       if (!hasCode(error, 'CONDITION_FAILED')) throw error;
       await this.refresh();

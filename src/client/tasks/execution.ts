@@ -34,7 +34,6 @@ import { watchEvent } from './watch.ts';
 export interface ExecutionContext {
   readonly definition: TaskDefinition;
   readonly handler: (input: unknown, step: Steps) => unknown;
-  longestTimerMs(): Promise<number>;
   createQueue(task: TaskDefinition): Promise<void>;
 }
 
@@ -202,7 +201,7 @@ export class Execution {
   private async store(store: Store, unless: readonly RunFilter[], others: readonly NewRunEvent[] = []): Promise<void> {
     const { write, progressCount } = store;
     const record = write.type === 'began' ? write.data.record : undefined;
-    const form = record && (await storedFormOf(this.claim, record));
+    const form = record && (await storedFormOf(this.claim, record, 'began'));
     const receipt = record && !form ? undefined : await this.claim.save(write, form, unless, others);
     if (receipt === undefined) return;
     this.machine.stored(store, receipt.id, receipt.timestampMs ?? Date.now(), this.control.clock.nowMs());
@@ -250,7 +249,7 @@ export class Execution {
 
   private async wait(action: Wait): Promise<void> {
     const { claim } = this;
-    const [longestMs, hasMessage] = await Promise.all([this.context.longestTimerMs(), claim.catchUp()]);
+    const [longestMs, hasMessage] = await Promise.all([claim.longestTimerMs(), claim.catchUp()]);
     await nextTurn();
     if (hasMessage || this.alarm.hasRung) return;
     if (await wait(claim, action, longestMs)) this.last = action.record;

@@ -28,7 +28,7 @@ export async function wait(
   { record, nowMs, untilMs, watched }: Wait,
   longestMs: number,
 ): Promise<boolean> {
-  const form = await storedFormOf(claim, record, nowMs - longestMs);
+  const form = await storedFormOf(claim, record, 'wait');
   if (form === undefined) return false;
   const ignoresFailures = 'base' in form.record || isExtended(record);
   for (let delayMs = Math.max(1, Math.min(untilMs - nowMs, longestMs)); ; delayMs = Math.ceil(delayMs / 2)) {
@@ -48,7 +48,7 @@ export async function wait(
 export async function end(claim: Claim, record: RunRecord): Promise<boolean> {
   const { view } = claim;
   const { parent, tags, outcome } = record;
-  const form = await storedFormOf(claim, record);
+  const form = await storedFormOf(claim, record, 'end');
   if (form === undefined) return false;
   const events = [endEvent(view, form), ...form.following];
   if (parent !== undefined && outcome !== undefined)
@@ -59,7 +59,7 @@ export async function end(claim: Claim, record: RunRecord): Promise<boolean> {
 
 /** Like {@link end}, but the record goes into a `wait` without a delay, which owns the run like any other. */
 export async function restart(claim: Claim, record: RunRecord): Promise<boolean> {
-  const form = await storedFormOf(claim, record);
+  const form = await storedFormOf(claim, record, 'wait');
   if (form === undefined) return false;
   const events = [runEvent(claim.view, 'wait', form.record, form.tags), ...farewellOfChildren(claim)];
   return (await claim.respond(events, [claim.filter(['signal'])])) !== undefined;
@@ -68,7 +68,7 @@ export async function restart(claim: Claim, record: RunRecord): Promise<boolean>
 /** Stores the `end` of the view again. Returns false like {@link wait}. */
 export async function repeatEnd(claim: Claim): Promise<boolean> {
   const { view } = claim;
-  const form = await storedFormOf(claim, { ...view.record, readThrough: view.seenThrough });
+  const form = await storedFormOf(claim, { ...view.record, readThrough: view.seenThrough }, 'end');
   return form !== undefined && (await claim.respond([endEvent(view, form)])) !== undefined;
 }
 

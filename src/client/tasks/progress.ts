@@ -1,5 +1,5 @@
 /** Follows the values of `step.progress()`, which are in a run's `step` events. */
-import { invalidArgument } from '../../base/index.ts';
+import { hasCode, invalidArgument } from '../../base/index.ts';
 import {
   inspectRun,
   ownEvents,
@@ -10,6 +10,7 @@ import {
   workerData,
 } from '../../tasks/index.ts';
 import type { CallOptions } from '../connection/signals.ts';
+import type { ReadOptions } from '../read/read-options.ts';
 import { storeOf, type TaskClient } from './client-store.ts';
 
 export interface ProgressOptions extends CallOptions {
@@ -22,27 +23,40 @@ export interface ProgressUpdate {
   readonly cursor: string;
 }
 
+/** No event shows that a run was erased, or that an operator has ended its job. So a follower looks this often. */
+const CHECK_MS = 60_000;
+
 export async function* followProgress(
   client: TaskClient,
   run: RunName,
   { after, signal }: ProgressOptions,
 ): AsyncGenerator<ProgressUpdate, void, undefined> {
-  const [, startAt, seen = -1] = after === undefined ? [] : (/^(\d{25})-(\d+)$/.exec(after) ?? refuseCursor(after));
+  const [, cursorId, seen = -1] = after === undefined ? [] : (/^(\d{25})-(\d+)$/.exec(after) ?? refuseCursor(after));
   const store = storeOf(client, signal);
-  let endId = await finalEventOf(store, run);
-  const query = { ...ownEvents(run, ['step', 'end', 'cancel']), startAt, signal };
-  // A run that has ended may have no event that says so, and then a tail would never return.
-  const events = endId === undefined ? client.tail(query) : client.read(query);
-  for await (const event of events) {
-    if (event.type !== 'step') {
-      // An end is not the last if the run has been retried or started again since.
-      if (endId === undefined || event.id >= endId) endId = await finalEventOf(store, run);
-      if (endId !== undefined && event.id >= endId) return;
-      continue;
+  let position: ReadOptions = { startAt: cursorId };
+  for (;;) {
+    const query = { ...ownEvents(run, ['step', 'end', 'cancel']), ...position, signal };
+    const isOver = await hasEnded(store, run);
+    const gone = new AbortController();
+    const check = async (): Promise<void> => {
+      if (await hasEnded(store, run).catch((error: unknown) => hasCode(error, 'NOT_FOUND'))) gone.abort();
+    };
+    using _checks = setInterval(check, CHECK_MS).unref();
+    const stop = signal === undefined ? gone.signal : AbortSignal.any([gone.signal, signal]);
+    const events = isOver ? client.read(query) : client.tail({ ...query, signal: stop });
+    try {
+      for await (const event of events) {
+        position = { startAfter: event.id };
+        // An end is not the last if the run has been retried or started again since.
+        if (event.type !== 'step' && !isOver) break;
+        const { earlier = [], progress } = (event.type === 'step' && workerData<StepChanges>(event, 'progress')) || {};
+        for (const [at, [value]] of (progress === undefined ? [] : [...earlier, progress]).entries())
+          if (event.id !== cursorId || at > Number(seen)) yield { value, cursor: `${event.id}-${at}` };
+      }
+    } catch (error) {
+      if (isOver || !gone.signal.aborted || signal?.aborted) throw error;
     }
-    const { earlier = [], progress } = workerData<StepChanges>(event, 'progress') ?? {};
-    for (const [at, [value]] of (progress === undefined ? [] : [...earlier, progress]).entries())
-      if (event.id !== startAt || at > Number(seen)) yield { value, cursor: `${event.id}-${at}` };
+    if (isOver) return;
   }
 }
 
@@ -50,9 +64,8 @@ function refuseCursor(after: string): never {
   throw invalidArgument(`after: ${JSON.stringify(after.slice(0, 100))} is not a cursor of progress()`);
 }
 
-/** Returns undefined if the run is open. */
-async function finalEventOf(store: RunStore, name: RunName): Promise<string | undefined> {
+async function hasEnded(store: RunStore, name: RunName): Promise<boolean> {
   const run = await inspectRun(store, name);
   if (run === undefined) throw runNotFound(name);
-  return run.outcome && (run.view.cancel?.id ?? run.view.recordId);
+  return run.outcome !== undefined;
 }

@@ -54,7 +54,7 @@ const checkRunOptions = optionsCheck<{ attempts: 0 }>({ attempts: 'any' });
 const checkWaitOptions = optionsCheck<{ timeoutMs: 0 }>({ timeoutMs: 'any' });
 
 /** The replay whose code is running. A replay skips a step's function, and so would skip any step inside it. */
-const CURRENT = new AsyncLocalStorage<{ readonly replay: Replay; readonly isInStep: boolean }>();
+const CURRENT = new AsyncLocalStorage<{ readonly replay: Replay; readonly isCurrentStep?: () => boolean }>();
 
 export class Replay {
   /** What the handler has thrown, and what a step's function has thrown last. */
@@ -80,7 +80,7 @@ export class Replay {
 
   start(handler: (step: Steps) => unknown, attempt: number): void {
     const call = async (): Promise<unknown> => await handler(this.steps(attempt));
-    CURRENT.run({ replay: this, isInStep: false }, call).then(
+    CURRENT.run({ replay: this }, call).then(
       (value) => this.finish(this.resultOfHandler(value)),
       (error: unknown) => this.fail(error),
     );
@@ -100,8 +100,9 @@ export class Replay {
       },
     };
     const described = { task: view.task, id: view.id, step: name, traceparent: view.record.traceparent };
-    const call = async (): Promise<unknown> => await CURRENT.run({ replay: this, isInStep: true }, () => fn?.(context));
     const isCurrent = (): boolean => this.running.get(name) === own;
+    const call = async (): Promise<unknown> =>
+      await CURRENT.run({ replay: this, isCurrentStep: isCurrent }, () => fn?.(context));
     this.running.set(name, own);
     caller
       ?.runInAsyncScope(() => traceTask(described, call))
@@ -237,7 +238,7 @@ export class Replay {
 
   private get isInStep(): boolean {
     const current = CURRENT.getStore();
-    return current?.replay === this && current.isInStep;
+    return current?.replay === this && current.isCurrentStep !== undefined;
   }
 
   private request<Result>(name: string, describe: () => Work, givenName = name): Promise<Result> {
@@ -263,7 +264,9 @@ export class Replay {
   private progress(value: unknown): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const report = (): boolean => this.terms.machine.progress(encode(value).value, this.isInStep);
-    if (!this.isClosed && this.orFault('progress', report)) this.awaitingProgress.push(resolve);
+    // An attempt that has timed out would mix its values into those of the next.
+    const isOver = this.isClosed || (this.isInStep && !CURRENT.getStore()?.isCurrentStep?.());
+    if (!isOver && this.orFault('progress', report)) this.awaitingProgress.push(resolve);
     else resolve();
     return promise;
   }

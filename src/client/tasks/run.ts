@@ -62,6 +62,8 @@ export interface SendOptions<Input = unknown> extends SignalOptions, CallOptions
 }
 
 export interface SignalDraftOptions extends SignalOptions {
+  /** As in `send()`, but a repetition is recognized only until the run restarts. */
+  readonly id?: string | undefined;
   /** Pass the tags of the run, so that an erasure by one of them covers the signal. */
   readonly tags?: readonly string[] | undefined;
 }

@@ -34,6 +34,9 @@ import { fateOfReport } from './watch.ts';
 /** How long a worker trusts the stream's limits that it has read. */
 const LIMITS_AGE_MS = 60_000;
 const RETRY_MS = 1000;
+const UPGRADE_PAUSE_MS = 10_000;
+/** If a start finds this many events, its run exists, and may have a long history. */
+const START_EVENTS_MAX = 8;
 
 type OnFailure = (error: unknown, id: string) => void;
 
@@ -87,7 +90,7 @@ export class TaskWorker implements ExecutionContext {
     }
   }
 
-  async longestTimerMs(): Promise<number> {
+  private async longestTimerMs(): Promise<number> {
     const readMs = performance.now();
     if (this.limits === undefined || readMs - this.limits.readMs > LIMITS_AGE_MS)
       this.limits = { readMs, timerMs: await longestTimerMs(this.client) };
@@ -138,6 +141,11 @@ export class TaskWorker implements ExecutionContext {
           if (!(error instanceof Fenced) || error === fenced) throw error;
           fenced = error;
         }
+    } catch (error) {
+      if (!hasCode(error, 'UPGRADE_NEEDED')) throw error;
+      // A failed delivery would count as a crash.
+      this.onFailure(error, id);
+      await delivery.postpone({ afterMs: UPGRADE_PAUSE_MS });
     } finally {
       this.jobs.delete(job);
     }
@@ -145,10 +153,11 @@ export class TaskWorker implements ExecutionContext {
 
   /** `fenced` is what ended this job's last claim. Returning acknowledges the job, unless it is settled. */
   private async attempt(job: Job, control: WorkerControl, fenced: Fenced | undefined): Promise<void> {
+    const { client, store } = this;
     const { name, delivery } = job;
     const loaded = await this.load(job);
     if (loaded === undefined) return;
-    const claim = new Claim(this.client, this.store, delivery, loaded);
+    const claim = new Claim({ client, store, longestTimerMs: () => this.longestTimerMs() }, delivery, loaded);
     const { view } = claim;
     // Retention would otherwise leave only a repeated start, which looks like a run that has lost its job.
     if (view.phase === 'ended' && (loaded.startsAt ?? '') > view.recordId) while (!(await repeatEnd(claim)));
@@ -165,9 +174,14 @@ export class TaskWorker implements ExecutionContext {
   private async load({ name, namespace, delivery }: Job): Promise<(LoadedRun & { startsAt?: string }) | undefined> {
     const { event } = delivery;
     if (event.type !== 'start') return await loadRun(this.store, name);
-    const { events, basis } = await this.store.read({ glob: withDueCopies([namespace]) });
-    const view = foldRun(name, event.namespace === namespace ? events : [event, ...events], basis.endId);
-    return view && { view, basis, startsAt: (events.findLast((each) => originalId(each) === event.id) ?? event).id };
+    const glob = withDueCopies([namespace]);
+    const { events, basis } = await this.store.read({ glob, limit: START_EVENTS_MAX });
+    const isShort = events.length < START_EVENTS_MAX;
+    const view = isShort && foldRun(name, event.namespace === namespace ? events : [event, ...events], basis.endId);
+    const loaded = view === false ? await loadRun(this.store, name) : view && { view, basis };
+    if (loaded?.view.phase !== 'ended') return loaded;
+    const copies = isShort ? events : (await this.store.read({ glob: glob.slice(1), types: ['start'] })).events;
+    return { ...loaded, startsAt: (copies.findLast((each) => originalId(each) === event.id) ?? event).id };
   }
 
   /** Returns false only if a read has shown that the job does not own the run, and need not take it. */
