@@ -9,8 +9,8 @@
  *     6 step
  *     7 wait     the other fields, and the same key
  *
- * The view is the record of event 7, with the content of the base, step 6 and signal 4. A base counts only once a record
- * names it. Retention keeps it, and so everything after it, for as long as it keeps an event with its tag.
+ * The view is the record of event 7, with the content of the base, step 6 and signal 4. A base counts only once a
+ * record names it. Retention keeps it, and so everything after it, for as long as it keeps an event with its tag.
  */
 import { type RunName, runNamespace, TAGS } from './layout.ts';
 import { hasEnded, type RunRecord } from './record.ts';

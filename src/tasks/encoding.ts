@@ -23,8 +23,8 @@ type Kept = Json | undefined | void | bigint | Date | Uint8Array | ArrayBuffer |
 type AnyFunction = (...parameters: never[]) => unknown;
 
 /**
- * A value as a run's record gives it back. `Date`, `bigint`, `Map`, `Set` and typed arrays stay what they were. Any other
- * instance has its JSON form, without its methods.
+ * A value as a run's record gives it back. `Date`, `bigint`, `Map`, `Set` and typed arrays stay what they were. Any
+ * other instance has its JSON form, without its methods.
  */
 export type Stored<Value> = unknown extends Value
   ? Value

@@ -382,8 +382,8 @@ function addOutput(view: Folded, { key, results }: Children, bytes: number, id: 
 }
 
 /**
- * Whether the record can also take a value of this size. Measuring it for every value would take quadratic time, so this
- * adds up the values, and measures the record only if that sum is over the limit.
+ * Whether the record can also take a value of this size. Measuring it for every value would take quadratic time, so
+ * this adds up the values, and measures the record only if that sum is over the limit.
  */
 export function hasRoom(given: RunView, bytes: number): boolean {
   const view = given as Folded;

@@ -75,7 +75,9 @@ export function findWrongCall(name: string, request: StepRequest, steps: CalledS
   return 'the previous wait for that signal is still open; await that one again, or end it with timeoutMs';
 }
 
-/** Says how a call differs from the step that the record has under its name, if the handler would get a wrong result. */
+/**
+ * Says how a call differs from the step that the record has under its name, if the handler would get a wrong result.
+ */
 export function findMismatch(request: StepRequest, recorded: StepRecord): string | undefined {
   const { kind, children, error } = recorded;
   if (kind !== request.kind) return `it was recorded as ${kind}(); give the ${request.kind}() another name`;

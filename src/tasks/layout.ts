@@ -86,9 +86,8 @@ export function isTaskName(name: unknown): name is string {
 
 export function checkTaskName(name: unknown): asserts name is string {
   if (isTaskName(name)) return;
-  throw invalidArgument(
-    `name: ${JSON.stringify(name)} is not a task name; use 1 to ${TASK_LIMITS.nameLength} of a-z, A-Z, 0-9, "_" and "-"`,
-  );
+  const rule = `use 1 to ${TASK_LIMITS.nameLength} of a-z, A-Z, 0-9, "_" and "-"`;
+  throw invalidArgument(`name: ${JSON.stringify(name)} is not a task name; ${rule}`);
 }
 
 export function groupOfTask(task: string): string {

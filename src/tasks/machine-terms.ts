@@ -69,7 +69,9 @@ export type Action =
   | Wait
   /** Cancel these, and call `leftoversCancelled()`. */
   | { readonly kind: 'cancel-leftovers'; readonly leftovers: Leftovers }
-  /** Look for the other runs of the debounce key. If none is in the way, perform `store`, or else call `debounced()`. */
+  /**
+   * Look for the other runs of the debounce key. If none is in the way, perform `store`, or else call `debounced()`.
+   */
   | { readonly kind: 'admit'; readonly store: Store }
   | { readonly kind: 'call-handler'; readonly attempt: number }
   /** Call the functions of these steps, and `returned()` for each. */

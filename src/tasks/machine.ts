@@ -5,7 +5,8 @@
  * Its `view` has only what is stored. A signal, a child's report or a write of this worker enters it through fold.ts.
  * Everything else is held here until a write takes it along, and the handler gets an outcome only after that write.
  *
- * Take a handler that awaits `run('charge')` and then `waitFor('approval')`, and a signal that arrives during the charge:
+ * Take a handler that awaits `run('charge')` and then `waitFor('approval')`, and a signal that arrives during the
+ * charge:
  *
  *     The driver reports       next() returns
  *                              call-handler
@@ -18,12 +19,12 @@
  *     request('approval')      if the view has the signal: store that the step has taken it, and then resolve it
  *                              otherwise: wait
  *
- * That `wait` fails, because the run has a message that the view lacks. The driver then folds the signal and asks again,
- * so the outcome is the same. These events, if the view lacks them, make a write fail:
+ * That `wait` fails, because the run has a message that the view lacks. The driver then folds the signal and asks
+ * again, so the outcome is the same. These events, if the view lacks them, make a write fail:
  *
- *     any write                        a cancellation, or another worker's claim
- *     a `wait`                         also a signal or a child's report
- *     a timeout, a success, a restart  also a signal, so that the order of the log decides
+ *     any write                            a cancellation, or another worker's claim
+ *     a `wait`, a timeout, a sleep's end   also a signal or a child's report, so that the order of the log decides
+ *     a success, a restart                 also a signal
  *
  * A step's result does not yield to a signal. In a race of the two, the signal wins if the driver folds it before the
  * result is stored. It normally does so at once. A signal that no step takes stays in the record as unread.
@@ -66,7 +67,9 @@ type Ended = readonly [CalledStep, atMs: number];
 
 /** A handler that runs for this long gets a `began`, and its open steps are stored, so that `info()` shows them. */
 const VISIBLE_AFTER_MS = 1000;
-/** How long a replay waits for the call of a recorded step. Within these bounds, it depends on how long that once took. */
+/**
+ * How long a replay waits for the call of a recorded step. Within these bounds, it depends on how long that once took.
+ */
 const MISSING_STEP_MS = { min: 1000, max: 5000 };
 /** A parent checks on its children after this long, and then whenever the time that it has waited has doubled. */
 const CHILD_CHECK_MS = 60_000;
@@ -443,7 +446,9 @@ export class RunMachine {
     return isLate ? { kind: 'time-out', name: oldest.name } : undefined;
   }
 
-  /** Returns the `idle` steps that have ended, with the time of that. A step whose backoff has ended becomes `ready`. */
+  /**
+   * Returns the `idle` steps that have ended, with the time of that. A step whose backoff has ended becomes `ready`.
+   */
   private advanceIdleSteps(): Ended[] {
     const { view, clusterMs, quiet } = this;
     if (quiet?.messages === view.messages && clusterMs < quiet.untilMs) return [];
@@ -463,7 +468,9 @@ export class RunMachine {
     return ends;
   }
 
-  /** Notes which signal a wait takes and which it refuses as invalid. Returns the time of the first, if there is one. */
+  /**
+   * Notes which signal a wait takes and which it refuses as invalid. Returns the time of the first, if there is one.
+   */
   private chooseSignal(step: CalledStep): number | undefined {
     const wait = this.recordOf(step.name);
     const [signal, changed] = nextSignal(this.view.record, wait, this.terms.checkSignal);
@@ -473,8 +480,8 @@ export class RunMachine {
   }
 
   /**
-   * Stores as many outcomes as fit into an event. If no worker has run for a while, several steps have ended, and a race
-   * must still go to the earliest.
+   * Stores as many outcomes as fit into an event. If no worker has run for a while, several steps have ended, and a
+   * race must still go to the earliest.
    */
   private storeOutcomes(idleEnds: readonly Ended[]): Store | undefined {
     const { clusterMs, nowMs } = this;
@@ -554,7 +561,9 @@ export class RunMachine {
     return { kind: 'idle', untilMs: Math.min(sinceMs + this.terms.maxRunMs, timersMs) };
   }
 
-  /** The handler awaits only steps that need no worker. Its promises stay pending for ever, and a later job replays it. */
+  /**
+   * The handler awaits only steps that need no worker. Its promises stay pending for ever, and a later job replays it.
+   */
   private suspend(): Action | undefined {
     const skipped = this.steps.in('new').size > 0 ? this.path.takeSkippedWork() : undefined;
     if (skipped !== undefined) this.fault(mistake(skipped));
@@ -586,8 +595,8 @@ export class RunMachine {
   }
 
   /**
-   * If another attempt or a `retry()` is likely, the running steps are recorded first, because it would repeat them. The
-   * handler's own verdict, which is `Permanent` or the error of its last attempt, aborts them instead.
+   * If another attempt or a `retry()` is likely, the running steps are recorded first, because it would repeat them.
+   * The handler's own verdict, which is `Permanent` or the error of its last attempt, aborts them instead.
    */
   private fail(failure: Failure): Action | undefined {
     if (!this.hasClaim) return this.claim();

@@ -170,8 +170,8 @@ export interface SignalMarks extends Annotations {
 export interface Signal extends StoredValue, Omit<SignalMarks, 'spareId'> {
   readonly name: string;
   /**
-   * A signal without an id does not count if it is stored at or after this time. `send()` states the timeout that it has seen, or
-   * null, because it reports whether the signal counts. Otherwise, the timeout in the record applies.
+   * A signal without an id does not count if it is stored at or after this time. `send()` states the timeout that it
+   * has seen, or null, because it reports whether the signal counts. Otherwise, the timeout in the record applies.
    */
   readonly deadlineMs?: number | null | undefined;
 }

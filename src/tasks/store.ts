@@ -59,8 +59,8 @@ export function anyRecord(name: RunName, ...otherTypes: string[]): RunFilter {
 }
 
 /**
- * Reads a run from its newest record on, because the earlier ones can be a thousand times as much. If the caller has the
- * due copy of a start without an id, passing it saves a search.
+ * Reads a run from its newest record on, because the earlier ones can be a thousand times as much. If the caller has
+ * the due copy of a start without an id, passing it saves a search.
  */
 export function loadRun(store: RunStore, name: RunName, dueStart?: RunEvent): Promise<LoadedRun | undefined> {
   // Retention can overtake any of the reads.

@@ -130,7 +130,9 @@ export abstract class Administration {
     return await this.streamNamed(this.context.stream, options);
   }
 
-  /** @internal For a key that may consume, but cannot read the whole stream. Undefined until the cluster supports it. */
+  /**
+   * @internal For a key that may consume, but cannot read the whole stream. Undefined until the cluster supports it.
+   */
   async streamLimits(options: CallOptions = {}): Promise<StreamLimits | undefined> {
     const { context } = this;
     if (!(await isFeatureActive(context, STREAM_LIMITS))) return undefined;

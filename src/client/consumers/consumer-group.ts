@@ -62,9 +62,9 @@ export interface RunOptions<Out = Event, In = EventInput> {
    */
   readonly stopTimeoutMs?: number | undefined;
   /**
-   * How long a handler may run, or each step of a task. The worker renews the job's lease meanwhile, and keeps it through reconnects and
-   * changes of leader. Default: 15 minutes, or `ackTimeoutMs` if that is longer. Without this option, a lease
-   * outlasts its leader only once the handler has run for 3 s.
+   * How long a handler may run, or each step of a task. The worker renews the job's lease meanwhile, and keeps it
+   * through reconnects and changes of leader. Default: 15 minutes, or `ackTimeoutMs` if that is longer. Without this
+   * option, a lease outlasts its leader only once the handler has run for 3 s.
    *
    * @example
    * await client.group('ocr', { subtree: '/documents' }).run(recognize, { maxRunMs: 20 * 60_000 });

@@ -103,8 +103,8 @@ export async function reopenChildren(claim: Claim, children: Children): Promise<
 }
 
 /**
- * Appends the reports that children owe, and returns whether there were any. A child sends none if it is erased or if an
- * operator ends its job, and a report from before the parent's `retry()` no longer counts.
+ * Appends the reports that children owe, and returns whether there were any. A child sends none if it is erased or if
+ * an operator ends its job, and a report from before the parent's `retry()` no longer counts.
  */
 export async function checkChildren(
   claim: Claim,

@@ -1,6 +1,6 @@
 /**
- * Performs the actions of a `RunMachine` until the run leaves this worker. One loop does all of the run's writes, so they
- * never overlap.
+ * Performs the actions of a `RunMachine` until the run leaves this worker. One loop does all of the run's writes, so
+ * they never overlap.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError, hasCode } from '../../base/index.ts';

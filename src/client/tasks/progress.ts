@@ -41,9 +41,9 @@ export async function* followProgress(
     const check = async (): Promise<void> => {
       if (await hasEnded(store, run).catch((error: unknown) => hasCode(error, 'NOT_FOUND'))) gone.abort();
     };
-    using _checks = setInterval(check, CHECK_MS).unref();
     const stop = signal === undefined ? gone.signal : AbortSignal.any([gone.signal, signal]);
     const events = isOver ? client.read(query) : client.tail({ ...query, signal: stop });
+    const checks = setInterval(check, CHECK_MS).unref();
     try {
       for await (const event of events) {
         position = { startAfter: event.id };
@@ -55,6 +55,8 @@ export async function* followProgress(
       }
     } catch (error) {
       if (isOver || !gone.signal.aborted || signal?.aborted) throw error;
+    } finally {
+      clearInterval(checks);
     }
     if (isOver) return;
   }

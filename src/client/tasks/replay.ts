@@ -119,7 +119,7 @@ export class Replay {
 
   /** Without a name, it is the handler that has taken too long. */
   timeOut(name: string | undefined, maxRunMs: number): void {
-    const message = `${name === undefined ? 'the handler' : 'the step'} did not finish within ${maxRunMs} ms (maxRunMs)`;
+    const message = `the ${name === undefined ? 'handler' : 'step'} did not finish within ${maxRunMs} ms (maxRunMs)`;
     const error = Object.assign(new Error(message), { name: 'TimeoutError', code: 'DEADLINE_EXCEEDED' });
     const aborted = name === undefined ? this.left : this.running.get(name);
     if (name === undefined) this.fail(error);

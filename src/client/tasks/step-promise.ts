@@ -1,7 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import v8 from 'node:v8';
 
-/** Reports that the handler waits for a step. It must be a subclass, because `await` bypasses a plain promise's `then`. */
+/**
+ * Reports that the handler waits for a step. It must be a subclass, because `await` bypasses a plain promise's `then`.
+ */
 export class StepPromise<Result> extends Promise<Result> {
   private onAwaited: (() => void) | undefined;
 
@@ -35,9 +37,9 @@ function markHandled(promise: Promise<unknown>): void {
 const runOutside = AsyncLocalStorage.snapshot();
 
 /**
- * A step's failure also rejects the promises of the handler's own functions, which it may await only after a sleep. Such
- * an unhandled rejection would end the process in every replay. So until the returned function is called, each promise
- * that settles where `isOwn()` holds counts as handled.
+ * A step's failure also rejects the promises of the handler's own functions, which it may await only after a sleep.
+ * Such an unhandled rejection would end the process in every replay. So until the returned function is called, each
+ * promise that settles where `isOwn()` holds counts as handled.
  */
 export function handleRejections(isOwn: () => boolean): () => void {
   // Bun and Deno have no hooks for promises.

@@ -74,7 +74,8 @@ export interface Steps<Signals = Record<string, unknown>, Input = unknown> {
 
   /**
    * Like {@link call} for each input, with the outputs in the same order. It settles when all children have ended, and
-   * rejects with the first failure. It costs much less than many calls, because it replays the handler only a few times.
+   * rejects with the first failure. It costs much less than many calls, because it replays the handler only a few
+   * times.
    * @example
    * const texts = await step.map('documents', extract, signup.documents);
    */

@@ -96,7 +96,9 @@ function* completionsOf(value: unknown, wanted: unknown, schema: StandardSchema 
   yield withDefaults(value, wanted, outputFor(value, schema));
 }
 
-/** Chooses the first candidate that gives `wanted` again. If there is none, as for a random transform, that is final. */
+/**
+ * Chooses the first candidate that gives `wanted` again. If there is none, as for a random transform, that is final.
+ */
 function withAccepted(candidates: Iterable<StoredValue>, wanted: unknown, schema: StandardSchema): StoredValue {
   const output = encode(wanted);
   let stored: StoredValue = {};

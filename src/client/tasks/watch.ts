@@ -9,8 +9,9 @@
  *     6 wait
  *     7 watch    only the end of D wakes the parent
  *
- * When job 3 returns, the newest watch follows it, so it is acknowledged too. If job 5 is delivered again after a crash,
- * it may still own the parent. It then finds either watch 2, which names its child, or a later one that names the job.
+ * When job 3 returns, the newest watch follows it, so it is acknowledged too. If job 5 is delivered again after a
+ * crash, it may still own the parent. It then finds either watch 2, which names its child, or a later one that names
+ * the job.
  */
 import { hash } from 'node:crypto';
 import {
