@@ -169,3 +169,31 @@ test('the demo has runs in every state', async () => {
     stop.abort();
   }
 });
+
+test(
+  'flotilla task signal queues messages and starts their run, and flotilla task progress follows it',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    const cli = (line: string) => callCli(['task', ...line.split(' '), '-p', String(cluster.node(1).port)]);
+    const stop = new AbortController();
+    const handler = async (turn, step) => {
+      const text = await step.waitFor('message');
+      await step.progress({ turn, text });
+      return text === 'bye' ? turn : step.restart(turn + 1);
+    };
+    const working = cluster.client().task(defineTask('chat')).work(handler, { signal: stop.signal });
+    try {
+      await until('the worker has joined', async () => /chat\s+1/.test((await cli('list')).stdout));
+      assert.match((await cli('signal chat ann message --start 1')).stderr, /--id/);
+      for (const text of ['hi', 'hi', 'bye'])
+        assert.equal((await cli(`signal chat ann message -d "${text}" --id ${text} --start 1`)).code, 0);
+      assert.equal((await cli('progress chat ann')).stdout, '{"turn":1,"text":"hi"}\n{"turn":2,"text":"bye"}\n');
+      const [first, second] = (await cli('progress chat ann --json')).stdout.trim().split('\n');
+      assert.equal((await cli(`progress chat ann --json --after ${JSON.parse(first).cursor}`)).stdout, `${second}\n`);
+      assert.match((await cli('show chat ann')).stdout, /restarts\s+1\n/);
+      assert.match((await cli('signal chat ann message --id late')).stderr, /run ann has ended \(/);
+    } finally {
+      stop.abort();
+      await working;
+    }
+  }),
+);

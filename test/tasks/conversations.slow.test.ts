@@ -201,3 +201,54 @@ test('progress() yields every value once, also through a wait and a restart, and
   await assert.rejects(Array.fromAsync(run.progress({ after: '7' })), { code: 'INVALID_ARGUMENT' });
   await assert.rejects(Array.fromAsync(task.get('other').progress()), { code: 'NOT_FOUND' });
 });
+
+test('after a retry with restart, a signal can be sent again under its id', async () => {
+  await using kit = await taskCluster();
+  let attempts = 0;
+  kit.work(CHAT, async (_, step) => {
+    const text = await step.waitFor('message');
+    return ++attempts === 1 ? Promise.reject(new Permanent('broken')) : text;
+  });
+  const run = kit.client.task(CHAT).get('ann');
+  await run.send('message', 'first', { id: '1', start: START });
+  await untilState(run, 'failed');
+  await run.retry({ restart: true });
+  await run.send('message', 'second', { id: '1' });
+  assert.equal(await run.result(), 'second');
+});
+
+test("an answer without an id that has missed its wait does not answer the next cycle's", async () => {
+  await using kit = await taskCluster();
+  const answers: unknown[] = [];
+  const task = kit.serve('ask', async (round, step) => {
+    const answer = await step.waitFor('approval', { timeoutMs: HOUR });
+    await step.run('note', () => answers.push(answer));
+    await step.sleep('rest', 2 * HOUR);
+    return round === 1 ? step.restart(2) : undefined;
+  });
+  const run = await task.start(1);
+  await kit.cluster.advanceTime(2 * HOUR);
+  await kit.client.append([run.draft('approval', true)]);
+  await kit.cluster.advanceTime(DAY);
+  assert.deepEqual(answers, [undefined, undefined]);
+});
+
+test('an attempt that has timed out reports no further progress', async () => {
+  await using kit = await taskCluster();
+  const second = Promise.withResolvers<void>();
+  const stale = Promise.withResolvers<void>();
+  const stream =
+    (step) =>
+    async ({ attempt }) => {
+      await step.progress(`begin ${attempt}`);
+      if (attempt === 2) second.resolve();
+      await (attempt === 1 ? second : stale).promise;
+      await step.progress(`end ${attempt}`);
+      stale.resolve();
+    };
+  const task = kit.serve('flow', (_, step) => step.run('stream', stream(step)), {}, { maxRunMs: HOUR });
+  const run = await task.start(null);
+  await until('the step has begun', async () => (await run.info()).progress === 'begin 1');
+  await kit.cluster.advanceTime(HOUR + 100, { handlerWaitMs: 0 });
+  assert.deepEqual(await Array.fromAsync(run.progress(), ({ value }) => value), ['begin 1', 'begin 2', 'end 2']);
+});

@@ -75,7 +75,10 @@ test('an invalid input starts no run, and an invalid output fails it at once', a
   const loose = kit.client.task(defineTask('loose'));
   for (const value of [new Date(), { n: 1n }, [new Map()], Number.NaN, { f: () => 1 }])
     await assert.rejects(loose.start(value), { code: 'INVALID_ARGUMENT', message: /does not survive JSON/ });
-  await assert.rejects(loose.start('x'.repeat(2 ** 20)), { code: 'INVALID_ARGUMENT', message: /larger than/ });
+  await assert.rejects(loose.start('x'.repeat(2 ** 20)), {
+    code: 'INVALID_ARGUMENT',
+    message: /^input exceeds the limit of 976 KiB/,
+  });
 });
 
 test('a start from another program is validated by the worker', async () => {

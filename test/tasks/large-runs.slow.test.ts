@@ -105,3 +105,37 @@ for (const limit of [{ maxAgeMs: DAY }, { maxEvents: 50 }, { maxBytes: 100_000 }
     await pass(4 * DAY);
     assert.deepEqual(await eventsOf(kit), []);
   });
+
+test('a large run whose signal was erased fails, instead of seeing a timeout', async () => {
+  await using kit = await taskCluster();
+  const answers: unknown[] = [];
+  const ask = async (step) => {
+    answers.push(await step.waitFor('answer'));
+    await step.sleep('rest', DAY);
+  };
+  kit.work(AGENT, agent([], ask));
+  const run = await kit.client.task(AGENT).start({ turns: 1, length: 20_000 });
+  await kit.cluster.advanceTime(2 * HOUR);
+  await kit.client.append([run.draft('answer', 'yes', { tags: ['message:1'] })]);
+  await kit.cluster.advanceTime(HOUR);
+  await kit.client.erase({ tags: ['message:1'] });
+  await kit.cluster.advanceTime(2 * DAY);
+  await assert.rejects(run.result(), { code: 'RUN_FAILED', message: /was erased/ });
+  assert.deepEqual(answers, ['yes']);
+});
+
+test('repeated starts of a large run that has ended do not hold retention', async () => {
+  await using kit = await taskCluster();
+  await kit.client.setStream({ maxAgeMs: DAY });
+  const calls: number[] = [];
+  kit.work(AGENT, agent(calls));
+  const task = kit.client.task(AGENT);
+  const { id } = await kit.client.produce({ namespace: '/other' });
+  for (let round = 0; round < 8; round++) {
+    await kit.client.append([task.draft({ turns: 1, length: 20_000 }, { id: 'daily' }), { namespace: '/other' }]);
+    await kit.cluster.advanceTime(DAY / 2);
+  }
+  const others = await Array.fromAsync(kit.client.read({ glob: '/other' }));
+  assert.deepEqual([calls, (await task.get('daily').info()).steps.length], [[0], 2]);
+  assert.ok(others.length <= 3 && others[0].id > id, `${others.length} events are retained`);
+});

@@ -212,3 +212,14 @@ test('a program in another language starts and signals a run, and reads its end,
   await request('events', { namespace: '/_tasks/web/june', type: 'cancel' });
   assert.equal((await outcomeOf('june')).state, 'cancelled');
 });
+
+test("a worker's key reads the stream's limits, so a long sleep needs only one timer", async () => {
+  const nap = defineTask('nap');
+  const worker = await clientOf(`napper --allow append,read,consume ${only('nap')}`);
+  await serve(worker, nap, (_, step) => step.sleep('nap', 14 * DAY));
+  const { wakeAt } = await untilState(await admin.task(nap).start(null), 'waiting');
+  const [timer] = await Array.fromAsync(admin.scheduled({ glob: '/_tasks/nap/*' }));
+  assert.deepEqual(timer.deliverAt, wakeAt);
+  await assert.rejects(worker.stream(), DENIED);
+  await assert.rejects((await clientOf(`dozer --allow append,read ${only('nap')}`)).streamLimits(), DENIED);
+});

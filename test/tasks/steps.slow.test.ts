@@ -103,16 +103,14 @@ test('a deployment can add and remove steps of a waiting run', async () => {
   assert.deepEqual(calls, ['old', 'kept', 'new']);
 });
 
-test('a repeated name, a result that contains itself and a record that is too large fail the run', async () => {
+test('a repeated name, a result that contains itself and one that is too large fail the run', async () => {
   await using kit = await taskCluster();
   const cycle: unknown[] = [];
   cycle.push(cycle);
   const handlers = {
     'already has a step': async (step) => [await step.run('a', () => 1), await step.run('a', () => 2)],
     'contains itself': (step) => step.run('a', () => cycle),
-    'larger than': async (step) => {
-      for (const name of 'abc') await step.run(name, () => 'x'.repeat(400_000));
-    },
+    'for one value': (step) => step.run('a', () => 'x'.repeat(1_000_000)),
   };
   const task = kit.serve('wrong', (name, step) => handlers[name](step));
   for (const name of Object.keys(handlers))

@@ -96,3 +96,12 @@ test('a delayed run and one from a draft link to their starter, and a failure ma
   for (const span of [spans('run charge')[0], stepOf('pay')])
     assert.deepEqual([linksOf(span), span.status.code], [[['checkout']], SpanStatusCode.ERROR]);
 });
+
+test('the span of a run that has started again counts its restarts', async () => {
+  await using kit = await taskCluster();
+  const task = kit.serve('cycle', (round, step) => (round < 2 ? step.restart(round + 1) : round));
+  await (await task.start(0)).result();
+  await until('the last span has ended', () => spans('run cycle').length === 3);
+  const restarts = spans('run cycle').map(({ attributes }) => attributes['flotilla.task.run.restarts'] ?? 0);
+  assert.deepEqual(restarts.sort(), [0, 1, 2]);
+});

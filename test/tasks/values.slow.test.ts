@@ -85,8 +85,8 @@ test('a result that cannot be stored fails the run, and reaches no catch', async
   };
   const cases = {
     cycle: [cycle, /step "activate": its result: it contains itself/],
-    large: ['x'.repeat(1_100_000), /the result of step "activate" would make the run's record larger than 976 KiB/],
-    bytes: [new Uint8Array(800_000), /the result of step "activate" would make the run's record larger than 976 KiB/],
+    large: ['x'.repeat(1_100_000), /the result of step "activate" exceeds the limit of 976 KiB for one value/],
+    bytes: [new Uint8Array(800_000), /the result of step "activate" exceeds the limit of 976 KiB for one value/],
     unreadable: [unreadable, /step "activate": its result: the connection is closed/],
   };
   const calls: string[] = [];
@@ -98,21 +98,6 @@ test('a result that cannot be stored fails the run, and reaches no catch', async
     await assert.rejects((await task.start(name)).result(), { code: 'RUN_FAILED', message });
     assert.deepEqual(calls.splice(0), ['activate'], name);
   }
-});
-
-test('a result that fits only an emptier record fails the run, and reaches no catch or finally', async () => {
-  await using kit = await taskCluster();
-  const reached: string[] = [];
-  const task = kit.serve('report', async (_, step) => {
-    await step.run('first', () => 'x'.repeat(600_000));
-    try {
-      await step.run('second', () => 'x'.repeat(600_000));
-    } finally {
-      reached.push('finally');
-    }
-  });
-  await assert.rejects((await task.start(null)).result(), { code: 'RUN_FAILED', message: /step "second" would make/ });
-  assert.deepEqual(reached, []);
 });
 
 test('a job without steps succeeds once with a date, a row or an instance', async () => {
@@ -143,7 +128,10 @@ test('an output that cannot be stored fails the run without another attempt', as
   let calls = 0;
   const task = kit.serve('load', (name) => ++calls && { cycle, large: 'x'.repeat(1_100_000) }[name]);
   await assert.rejects((await task.start('cycle')).result(), { code: 'RUN_FAILED', message: /contains itself/ });
-  await assert.rejects((await task.start('large')).result(), { code: 'RUN_FAILED', message: /the output would make/ });
+  await assert.rejects((await task.start('large')).result(), {
+    code: 'RUN_FAILED',
+    message: /the output exceeds the limit of 976 KiB/,
+  });
   assert.equal(calls, 2);
 });
 
