@@ -9,7 +9,10 @@ const NOTES = `Parts that compare speed. Four processes start runs, handle them 
   steps     a task with three steps, beside DBOS on PostgreSQL with the better commit_delay of 0 and 1000
 
 Parts that measure only Flotilla:
+  progress  the time until a value of step.progress() reaches a follower in another process
   sleeps    the bytes that a run stores for each number of --sleeps
+  cycles    the cost of the tenth and of the last of the --cycles of a run that restarts
+  agent     the bytes that a run stores for each number of --turns, and the time of its last wake
   children  the time and the bytes read for a map over each number of --children
   sleeping  the memory of a worker when a tenth of the --sleeping runs sleep, and when all do
   list      the time of a page of list() in each state, among each number of --finished runs

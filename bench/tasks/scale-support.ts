@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FlotillaClient, Task, TaskDefinition } from '../../src/client/index.ts';
 import type { Cluster } from '../harness/cluster.ts';
+import { sum } from '../harness/figures.ts';
 import { times } from '../harness/load.ts';
 import type { TaskSettings } from './settings.ts';
 
@@ -45,4 +46,25 @@ export function startWorker(task: Task, handler: Parameters<Task['work']>[0], co
       await working;
     },
   };
+}
+
+/** The number of a run's events, and the size of their data. */
+export async function dataBytesOf(
+  client: FlotillaClient,
+  task: string,
+  id: string,
+): Promise<{ events: number; dataBytes: number }> {
+  const namespace = `/_tasks/${task}/${id}`;
+  const sizes = await Array.fromAsync(
+    client.read({ glob: [namespace, `/$due${namespace}`] }),
+    ({ data }) => data.length,
+  );
+  return { events: sizes.length, dataBytes: sum(sizes) };
+}
+
+/** The size of the events that the nodes have sent to clients. */
+export async function sentBytes({ nodes }: Cluster): Promise<number> {
+  const metrics = (await Promise.all(nodes.map((node) => node.metrics()))).join('\n');
+  const samples = metrics.matchAll(/^flotilla_events_out_bytes_total\S* (\S+)$/gm);
+  return sum(Array.from(samples, ([, value]) => Number(value)));
 }

@@ -2,13 +2,14 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { builtClient } from '../harness/built-client.ts';
-import { type Cluster, startCluster } from '../harness/cluster.ts';
+import { startCluster } from '../harness/cluster.ts';
 import { ownCpuTimeUs } from '../harness/cpu-time.ts';
-import { median, print, sum } from '../harness/figures.ts';
+import { median, print } from '../harness/figures.ts';
 import { Instance } from '../harness/instance.ts';
 import { takeTurns, times } from '../harness/load.ts';
 import { measureListing } from './listing.ts';
-import { type Stage, startMany, startWorker, untilCount } from './scale-support.ts';
+import { measureAgent, measureCycles, measureProgress } from './long-runs.ts';
+import { dataBytesOf, type Stage, sentBytes, startMany, startWorker, untilCount } from './scale-support.ts';
 import { SCALE_PARTS, type TaskSettings } from './settings.ts';
 import type { SleeperOptions, Steps } from './sleeper-main.ts';
 
@@ -18,7 +19,15 @@ const MIB = 1024 * 1024;
 /** Long enough that a run gives up its worker. The results have the number of replays. */
 const SLEEP_MS = 50;
 
-const MEASURES = { sleeping: measureSleeping, list: measureListing, children: measureChildren, sleeps: measureSleeps };
+const MEASURES = {
+  sleeping: measureSleeping,
+  list: measureListing,
+  children: measureChildren,
+  sleeps: measureSleeps,
+  agent: measureAgent,
+  cycles: measureCycles,
+  progress: measureProgress,
+};
 
 /** Each part has its own task, but they share a cluster. The largest parts run last, so the others find it small. */
 export async function measureScale(settings: TaskSettings): Promise<void> {
@@ -117,10 +126,10 @@ async function measureSleeps({ client, settings, define }: Stage): Promise<void>
     const run = await task.start(sleeps);
     assert.equal(await run.result(), sleeps);
     const storedBytes = (await client.stream()).storedBytes - before.storedBytes;
-    const namespace = `/_tasks/${task.name}/${run.id}`;
-    const events = (await Array.fromAsync(client.readBatches({ glob: [namespace, `/$due${namespace}`] }))).flat();
-    const dataBytes = sum(events.map(({ data }) => data.length));
-    printGrowth({ part: 'sleeps', sleeps }, { replays, events: events.length, dataBytes, storedBytes });
+    printGrowth(
+      { part: 'sleeps', sleeps },
+      { replays, ...(await dataBytesOf(client, task.name, run.id)), storedBytes },
+    );
   }
 }
 
@@ -131,11 +140,4 @@ function growthPrinter(): (row: object, figures: Record<string, number>) => void
     const ratios = Object.entries(figures).map(([name, value]) => [name, value / first.getOrInsert(name, value)]);
     print({ ...row, ...figures, growth: Object.fromEntries(ratios) });
   };
-}
-
-/** The size of the events that the nodes have sent to clients. */
-async function sentBytes({ nodes }: Cluster): Promise<number> {
-  const metrics = (await Promise.all(nodes.map((node) => node.metrics()))).join('\n');
-  const samples = metrics.matchAll(/^flotilla_events_out_bytes_total\S* (\S+)$/gm);
-  return sum(Array.from(samples, ([, value]) => Number(value)));
 }

@@ -3,7 +3,7 @@ import { CAPACITY, INSTANCES } from '../harness/instance.ts';
 import { checkout, choices, count, counts, type Settings, seconds } from '../harness/options.ts';
 
 export const SPEED_PARTS = ['no-steps', 'steps'] as const;
-export const SCALE_PARTS = ['sleeps', 'children', 'sleeping', 'list'] as const;
+export const SCALE_PARTS = ['progress', 'sleeps', 'cycles', 'agent', 'children', 'sleeping', 'list'] as const;
 
 export const OPTIONS = {
   parts: choices('what to measure', [...SPEED_PARTS, ...SCALE_PARTS]),
@@ -21,5 +21,7 @@ export const OPTIONS = {
   page: count('the runs in a page of the list, up to 1,000', 100),
   children: counts('children of one run', [1000, 10_000]),
   sleeps: counts('sleeps of one run', [10, 100]),
+  turns: counts('turns of an agent, with 10 KB each', [300, 3000]),
+  cycles: count('cycles of a subscription', 2000, 20),
 };
 export type TaskSettings = Settings<typeof OPTIONS>;

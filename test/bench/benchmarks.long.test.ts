@@ -175,13 +175,14 @@ const CHECKS: Record<string, () => Promise<void>> = {
   async tasks() {
     execFileSync(process.execPath, [join(ROOT, 'bench/peers/install.ts')]);
     const speed = '--rounds 1 --seconds 0.1 --warm-up 0.01 --peers-warm-up 0.01 --in-flight 8';
-    const scale = '--sleeps 1,3 --children 2,20 --sleeping 20 --finished 10,30 --page 2';
+    const scale = '--sleeps 1,3 --children 2,20 --sleeping 20 --finished 10,30 --page 2 --turns 2 --cycles 20';
     const env = { POSTGRES_BIN: programFolder(), REDIS_BIN: redisFolder() };
     const output = await outputOf(`tasks ${speed} ${scale}`, env);
     const rows = rowsIn(output);
     assert.deepEqual(column(rows, 'side'), ['flotilla', 'job', 'bullmq', 'flotilla', 'dbos', 'dbos']);
     assert.deepEqual(column(rows, 'commitDelayUs'), [0, 1000]);
-    assertFigures(rows, { perSecond: 6, p99Ms: 6, storedBytes: 2, readBytes: 2, workerLiveMiB: 2, ms: 16 });
+    assertFigures(rows, { perSecond: 6, p99Ms: 6, storedBytes: 4, readBytes: 4, workerLiveMiB: 2, ms: 16 });
+    assertFigures(rows, { timesValues: 1, medianMs: 1 });
     const [ours, ...theirs] = column(rows, 'perSecond').slice(3).map(Number);
     const ratio = /^\| With three steps: runs\/s \| DBOS .* (\S+) \| \S+ \|$/m.exec(output)?.[1];
     assert.ok(Math.abs(ours / Math.max(...theirs) / Number(ratio) - 1) < 0.02, output);
