@@ -1,0 +1,267 @@
+/**
+ * Runs a program as a plain async function, on virtual time. Its `step` stores nothing and replays nothing, and shares
+ * only the error classes with the product. It follows the laws in what a plain function leaves open: what becomes of
+ * unfinished work when the function has ended.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { Permanent, RetryAfter, StepFailed } from '../../src/client/index.ts';
+import { ATTEMPTS, CHILD_OUTPUT, handle, INPUT, ROOT_INPUT, scope, show, showError, TICK_MS } from './plain-handler.ts';
+import { type Program, VALUES } from './plain-programs.ts';
+
+const NEVER = () => new Promise<never>(() => undefined);
+
+export function outageError() {
+  return Object.assign(new Permanent('planned outage'), { code: 'OUTAGE' });
+}
+
+/** One call of the handler. */
+class PlainRun {
+  /** `ending`: the handler has thrown, and only its running steps continue. */
+  private state: 'open' | 'ending' | 'ended' = 'open';
+  private readonly plain: PlainExecution;
+  private readonly input;
+  private readonly key: string;
+  private readonly children: PlainRun[] = [];
+  private readonly running = new Set<Promise<unknown>>();
+  private readonly signals = new Map<string, PromiseWithResolvers<unknown>>();
+  private openWaits = 0;
+
+  constructor(plain: PlainExecution, input) {
+    this.plain = plain;
+    this.input = INPUT.parse(input);
+    this.key = `${plain.round} ${input.label}`;
+  }
+
+  async call(outputSchema?) {
+    const { plain, key } = this;
+    try {
+      const result = await scope.exit(() => handle(plain.program, this.world(), this.input, this.steps()));
+      const output = outputSchema?.parse(result) ?? result;
+      await this.end(`succeeded with ${show(output)}`);
+      return output;
+    } catch (error) {
+      if (this.state === 'open' && !(error instanceof Permanent) && this.running.size > 0) {
+        this.state = 'ending';
+        plain.drained.add(key);
+        await Promise.allSettled(this.running);
+      }
+      await this.end(`failed with ${showError(error)}`);
+      throw error;
+    }
+  }
+
+  private async end(outcome: string): Promise<void> {
+    if (this.state === 'ended') await NEVER();
+    this.plain.facts.set(`end of ${this.key}`, `${outcome} at ${this.plain.now}`);
+    this.cancel();
+  }
+
+  private cancel(): void {
+    this.state = 'ended';
+    for (const child of this.children) child.cancel();
+  }
+
+  private signal(name: string) {
+    return this.signals.getOrInsertComputed(name, () => Promise.withResolvers());
+  }
+
+  private after(key: string, ticks: number, isWanted = () => true): Promise<void> {
+    return this.plain.after(ticks, key, () => this.state === 'open' && isWanted());
+  }
+
+  /** The handler gets no outcome once it has ended. */
+  private settle(work: Promise<unknown>): Promise<unknown> {
+    const outcome = () => (this.state === 'open' ? work : NEVER());
+    const settled = work.then(outcome, outcome);
+    settled.catch(() => undefined);
+    return settled;
+  }
+
+  private wait(work: Promise<unknown>): Promise<unknown> {
+    this.openWaits++;
+    return this.settle(work.finally(() => this.openWaits--));
+  }
+
+  private async runStep(name: string, fn, attempts: number) {
+    for (let attempt = 1, errors = 0; ; attempt++) {
+      const called = fn({ attempt });
+      this.running.add(called);
+      try {
+        return await called.finally(() => this.running.delete(called));
+      } catch (error) {
+        const isDeferral = error instanceof RetryAfter;
+        if (error instanceof Permanent || (!isDeferral && ++errors === attempts)) throw new StepFailed(name, error);
+        const ticks = isDeferral ? error.delayMs / TICK_MS : 0;
+        this.plain.markBusy(name, ticks + 1);
+        await this.wait(this.after(`${name} defer`, ticks));
+      }
+    }
+  }
+
+  private async waitFor(name: string, timeoutMs: number | undefined) {
+    const { plain } = this;
+    const { promise, resolve } = this.signal(name);
+    const ticks = plain.program.ticks[`${name} signal`];
+    let isOpen = true;
+    if (timeoutMs !== undefined) void this.after(name, timeoutMs / TICK_MS, () => isOpen).then(resolve);
+    if (ticks !== undefined)
+      void this.after(`${name} signal`, ticks).then(() => {
+        plain.signals.push({ tick: plain.now, run: this.key, name });
+        plain.facts.set(`send to ${this.key} ${name}`, String(isOpen));
+        resolve(VALUES[plain.program.values[name]]());
+      });
+    const value = await promise;
+    isOpen = false;
+    return value;
+  }
+
+  private async runChildren(name: string, inputs) {
+    const children = inputs.map((input) => new PlainRun(this.plain, input));
+    const errors = [];
+    this.children.push(...children);
+    const failed = (error) => {
+      errors.push(error);
+      if (!showError(error).includes('OUTAGE')) this.plain.failingMaps.add(name);
+    };
+    const outputs = await Promise.all(children.map((child) => child.call(CHILD_OUTPUT).catch(failed)));
+    this.plain.failingMaps.delete(name);
+    if (errors.length > 0) throw new StepFailed(name, errors[0]);
+    return outputs;
+  }
+
+  private steps() {
+    return {
+      run: (name, fn, { attempts = ATTEMPTS }) => this.settle(this.runStep(name, fn, attempts)),
+      sleep: (name, ms) => this.wait(this.after(name, ms / TICK_MS)),
+      waitFor: (name, { timeoutMs }) => this.wait(this.waitFor(name, timeoutMs)),
+      call: (name, _task, input) => this.wait(this.runChildren(name, [input]).then(([output]) => output)),
+      map: (name, _task, inputs) => this.wait(this.runChildren(name, inputs)),
+      progress: async ({ name }) => {
+        const names = this.plain.progress.getOrInsert(this.key, []);
+        if (names.at(-1) !== name) names.push(name);
+      },
+    };
+  }
+
+  private world() {
+    const { plain } = this;
+    return {
+      round: plain.round,
+      childTask: undefined,
+      saw: (key, what) => plain.facts.set(`view of ${key}`, what),
+      begin: async (key) => {
+        if (key === plain.outage) throw outageError();
+        plain.starts.getOrInsert(key, plain.now);
+      },
+      work: (key, ticks) => {
+        const name = key.split(' ')[2];
+        plain.markBusy('', ticks);
+        return plain.after(ticks, name, () => this.state !== 'ended');
+      },
+      effect: async (key, what, { attempt }) => {
+        plain.facts.set(`effect of ${key} attempt ${attempt}`, `${what} at ${plain.now}`);
+      },
+      other: async (name) => {
+        const hadWait = this.openWaits > 0;
+        await plain.after(0, name, () => true);
+        if (hadWait || this.openWaits > 0) plain.unsafeAwait ??= name;
+      },
+      hasHiccup: () => false,
+      send: async (name, value) => this.signal(name).resolve(value),
+    };
+  }
+}
+
+export class PlainExecution {
+  readonly program: Program;
+  /** The key of a step that fails, whatever the program says. */
+  readonly outage: string | undefined;
+  /** What a task must reproduce. */
+  readonly facts = new Map<string, string>();
+  readonly progress = new Map<string, string[]>();
+  /** The signals that arrive from outside. */
+  readonly signals: { tick: number; run: string; name: string }[] = [];
+  /** By key, the tick at which each `run` step was first called. */
+  readonly starts = new Map<string, number>();
+  /** The runs whose end has waited for running steps. */
+  readonly drained = new Set<string>();
+  /** By tick, the steps that were in a backoff. An empty name stands for any step that was running. */
+  readonly busy = new Map<number, string[]>();
+  /** The open maps that have a failed child. */
+  readonly failingMaps = new Set<string>();
+  /** A duration that has ended together with another. */
+  tie: string | undefined;
+  /** An other await that has overlapped with a wait. */
+  unsafeAwait: string | undefined;
+  now = 0;
+  /** The last tick at which anything was due, even if it was aborted. */
+  lastTick = 0;
+  round = 0;
+  private timers = [];
+
+  constructor(program: Program, outage?: string) {
+    this.program = program;
+    this.outage = outage;
+  }
+
+  after(ticks: number, key: string, isWanted: () => boolean): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.timers.push({ tick: this.now + ticks, ticks, key, isWanted, resolve });
+    this.lastTick = Math.max(this.lastTick, this.now + ticks);
+    return promise;
+  }
+
+  markBusy(name: string, ticks: number): void {
+    for (let tick = this.now; tick < this.now + ticks; tick++) this.busy.getOrInsert(tick, []).push(name);
+  }
+
+  async run(): Promise<this> {
+    const call = () => new PlainRun(this, ROOT_INPUT).call();
+    const restart = () => {
+      this.round++;
+      return call();
+    };
+    call()
+      .catch(() => this.program.restarts && this.outage === undefined && restart())
+      .catch(() => undefined);
+    for (;;) {
+      await nextTurn();
+      this.timers = this.timers.filter(({ isWanted }) => isWanted()).sort((one, other) => one.tick - other.tick);
+      const timer = this.timers.shift();
+      if (timer === undefined) break;
+      if (timer.ticks > 0 && this.timers[0]?.tick === timer.tick) this.tie ??= this.timers[0].key;
+      this.now = timer.tick;
+      timer.resolve();
+    }
+    for (const [run, names] of this.progress) this.facts.set(`progress of ${run}`, names.join());
+    return this;
+  }
+}
+
+/** Changes the program until it has no tie and no unsafe await. Returns undefined if it then takes too long. */
+export async function runPlainly(program: Program, ticksMax: number): Promise<PlainExecution | undefined> {
+  for (;;) {
+    const plain = await new PlainExecution(program).run();
+    if (plain.now > ticksMax) return undefined;
+    if (plain.tie !== undefined) program.ticks[plain.tie]++;
+    else if (plain.unsafeAwait !== undefined) program.omitted.push(plain.unsafeAwait);
+    else return plain;
+  }
+}
+
+/**
+ * Returns the steps at which an outage and a `retry()` must leave no trace. Their failure ends the root at the same
+ * tick, passes no `catch`, and interrupts no running step and no backoff. No other child awaits its retry.
+ */
+export async function findHarmlessOutages({ program, starts, busy }: PlainExecution): Promise<string[]> {
+  const found = [];
+  for (const [key, tick] of starts) {
+    const [round, , name] = key.split(' ');
+    if (round !== '0' || busy.get(tick)?.some((other) => other !== name)) continue;
+    const { facts, failingMaps } = await new PlainExecution(program, key).run();
+    const end = facts.get('end of 0 root');
+    const isCaught = facts.entries().some(([fact, what]) => fact.startsWith('view') && what.includes('OUTAGE'));
+    if (end.includes('OUTAGE') && end.endsWith(` at ${tick}`) && !isCaught && failingMaps.size === 0) found.push(key);
+  }
+  return found;
+}
