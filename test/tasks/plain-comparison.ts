@@ -1,8 +1,8 @@
 /**
  * A run does what its handler would do as a plain async function. This test generates handlers, and runs each once as
  * a plain function and once as a task. The task's workers are stopped or crashed at every step, its handler throws
- * errors that the next attempt does not meet, and outages fail its runs until an operator calls `retry()`. A restart
- * corresponds to a second call of the function.
+ * errors that the next attempt does not meet, and outages and cancellations end its runs until an operator calls
+ * `retry()`. A restart corresponds to a second call of the function.
  *
  * Both must produce the same facts, for the root and for each child:
  *
@@ -15,14 +15,14 @@
  * An effect may be repeated only if its worker crashed before it was recorded. Each step keeps one idempotency key,
  * which no other step has. A generated default never changes, and a stopping worker starts no step.
  *
- * Not covered are `maxRunMs`, `cancel()`, limits, failovers and changed handlers. The seed selects the handler and the
+ * Not covered are `maxRunMs`, limits, failovers and changed handlers. The seed selects the handler and the
  * kind of interruptions, so `compareWithPlainFunctions([seed])` repeats a failure, apart from the order within a tick.
  */
 import assert from 'node:assert/strict';
 import { inspect } from 'node:util';
 import { seededRandom } from '../../src/base/index.ts';
 import { MemoryCluster } from '../../src/testing/memory-cluster.ts';
-import { findHarmlessOutages, runPlainly } from './plain-function.ts';
+import { findHarmlessCancellations, findHarmlessOutages, runPlainly } from './plain-function.ts';
 import { TICK_MS } from './plain-handler.ts';
 import { generateProgram } from './plain-programs.ts';
 import { TaskExecution } from './plain-task.ts';
@@ -79,7 +79,7 @@ async function perform(stage: Stage, tasks: readonly TaskExecution[]): Promise<v
     const lastTick = Math.max(...tasks.map(({ plain }) => plain.lastTick));
     for (let tick = 1; tick <= lastTick + 1; tick++) {
       await stage.advanceTo(tick);
-      await Promise.all(tasks.map((task) => task.sendSignals()));
+      await Promise.all(tasks.map((task) => task.interfere()));
     }
     await Promise.all(tasks.map((task) => task.finish()));
   } finally {
@@ -110,11 +110,14 @@ export async function compareWithPlainFunctions(seeds: Iterable<number>) {
   const plans = [];
   for (const seed of seeds) {
     const plain = await runPlainly(generateProgram(seed), TICKS_MAX);
+    if (plain === undefined) continue;
     const random = seededRandom(seed);
-    if (plain !== undefined) plans.push([plain, (await findHarmlessOutages(plain)).filter(() => random() < 0.5)]);
+    const outages = (await findHarmlessOutages(plain)).filter(() => random() < 0.5);
+    const cancellations = findHarmlessCancellations(plain).filter(() => random() < 0.8);
+    plans.push([plain, { outages, cancellations }]);
   }
   await using stage = new Stage(await MemoryCluster.start({}));
-  const tasks = plans.map(([plain, outages]) => new TaskExecution(stage, plain, outages));
+  const tasks = plans.map(([plain, troubles]) => new TaskExecution(stage, plain, troubles));
   await perform(stage, tasks);
   const counts = { handlers: tasks.length };
   for (const task of tasks)

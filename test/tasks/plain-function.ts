@@ -14,6 +14,10 @@ export function outageError() {
   return Object.assign(new Permanent('planned outage'), { code: 'OUTAGE' });
 }
 
+function isOutage(error): boolean {
+  return showError(error).includes('OUTAGE');
+}
+
 /** One call of the handler. */
 class PlainRun {
   /** `ending`: the handler has thrown, and only its running steps continue. */
@@ -53,6 +57,7 @@ class PlainRun {
   private async end(outcome: string): Promise<void> {
     if (this.state === 'ended') await NEVER();
     this.plain.facts.set(`end of ${this.key}`, `${outcome} at ${this.plain.now}`);
+    if (!outcome.includes('OUTAGE')) this.plain.retriable.delete(this.key);
     this.cancel();
   }
 
@@ -72,6 +77,8 @@ class PlainRun {
   /** The handler gets no outcome once it has ended. */
   private settle(work: Promise<unknown>): Promise<unknown> {
     const outcome = () => (this.state === 'open' ? work : NEVER());
+    this.plain.retriable.delete(this.key);
+    work.catch((error) => this.plain.noteFailure(this.key, error));
     const settled = work.then(outcome, outcome);
     settled.catch(() => undefined);
     return settled;
@@ -121,10 +128,10 @@ class PlainRun {
     this.children.push(...children);
     const failed = (error) => {
       errors.push(error);
-      if (!showError(error).includes('OUTAGE')) this.plain.failingMaps.add(name);
+      this.plain.noteFailure(name, error);
     };
     const outputs = await Promise.all(children.map((child) => child.call(CHILD_OUTPUT).catch(failed)));
-    this.plain.failingMaps.delete(name);
+    if (!errors.some(isOutage)) this.plain.retriable.delete(name);
     if (errors.length > 0) throw new StepFailed(name, errors[0]);
     return outputs;
   }
@@ -187,8 +194,11 @@ export class PlainExecution {
   readonly drained = new Set<string>();
   /** By tick, the steps that were in a backoff. An empty name stands for any step that was running. */
   readonly busy = new Map<number, string[]>();
-  /** The open maps that have a failed child. */
-  readonly failingMaps = new Set<string>();
+  /** The ticks at which a step has failed, and those at which anything has happened. */
+  readonly failedTicks: number[] = [];
+  readonly activeTicks = new Set([0]);
+  /** Failures that a `retry()` would repeat: the open maps with a failed child, and the runs with no step since one. */
+  readonly retriable = new Set<string>();
   /** A duration that has ended together with another. */
   tie: string | undefined;
   /** An other await that has overlapped with a wait. */
@@ -211,6 +221,11 @@ export class PlainExecution {
     return promise;
   }
 
+  noteFailure(mapOrRun: string, error): void {
+    this.failedTicks.push(this.now);
+    if (!isOutage(error)) this.retriable.add(mapOrRun);
+  }
+
   markBusy(name: string, ticks: number): void {
     for (let tick = this.now; tick < this.now + ticks; tick++) this.busy.getOrInsert(tick, []).push(name);
   }
@@ -231,6 +246,7 @@ export class PlainExecution {
       if (timer === undefined) break;
       if (timer.ticks > 0 && this.timers[0]?.tick === timer.tick) this.tie ??= this.timers[0].key;
       this.now = timer.tick;
+      this.activeTicks.add(this.now);
       timer.resolve();
     }
     for (const [run, names] of this.progress) this.facts.set(`progress of ${run}`, names.join());
@@ -251,17 +267,23 @@ export async function runPlainly(program: Program, ticksMax: number): Promise<Pl
 
 /**
  * Returns the steps at which an outage and a `retry()` must leave no trace. Their failure ends the root at the same
- * tick, passes no `catch`, and interrupts no running step and no backoff. No other child awaits its retry.
+ * tick, passes no `catch`, and interrupts no running step and no backoff. Nothing else is retried with them.
  */
 export async function findHarmlessOutages({ program, starts, busy }: PlainExecution): Promise<string[]> {
   const found = [];
   for (const [key, tick] of starts) {
     const [round, , name] = key.split(' ');
     if (round !== '0' || busy.get(tick)?.some((other) => other !== name)) continue;
-    const { facts, failingMaps } = await new PlainExecution(program, key).run();
+    const { facts, retriable } = await new PlainExecution(program, key).run();
     const end = facts.get('end of 0 root');
     const isCaught = facts.entries().some(([fact, what]) => fact.startsWith('view') && what.includes('OUTAGE'));
-    if (end.includes('OUTAGE') && end.endsWith(` at ${tick}`) && !isCaught && failingMaps.size === 0) found.push(key);
+    if (end.includes('OUTAGE') && end.endsWith(` at ${tick}`) && !isCaught && retriable.size === 0) found.push(key);
   }
   return found;
+}
+
+/** Returns the ticks at which `cancel()` and `retry()` must leave no trace: all runs wait, and no step has failed. */
+export function findHarmlessCancellations({ now, activeTicks, failedTicks, busy }: PlainExecution): number[] {
+  const ticks = Array.from({ length: Math.min(now, ...failedTicks) }, (_, tick) => tick);
+  return ticks.filter((tick) => !activeTicks.has(tick) && !busy.has(tick));
 }

@@ -29,7 +29,7 @@ export interface Program {
   readonly seed: number;
   /** The statements of each run, by the run's label. The first run is `root`. */
   readonly runs: Record<string, object[]>;
-  /** The durations: of a step by its name, of its `RetryAfter` by `NAME defer`, and until its signal by `NAME signal`. */
+  /** The duration of a step by `NAME`, of its `RetryAfter` by `NAME defer`, and until its signal by `NAME signal`. */
   readonly ticks: Record<string, number>;
   /** The index in `VALUES` of each step's result or signal. */
   readonly values: Record<string, number>;
@@ -107,6 +107,7 @@ class Generator {
       ...(room.forks > 0 ? forks : []),
       ...(room.children > 0 ? [() => this.call(room, false), () => this.map(room), () => this.map(room)] : []),
       () => this.fan(),
+      () => this.overtaking(),
       () => this.earlySignal(),
       () => this.attempt(room),
       () => this.attempt(room),
@@ -178,6 +179,17 @@ class Generator {
   private fan() {
     const branch = () => [...(this.oneIn(4) ? [this.other()] : []), this.safeStep()];
     return this.node('all', { branches: this.several(2, 3, branch) });
+  }
+
+  /** A step starts after another and ends before it. Later replays have both results, and must keep that order. */
+  private overtaking() {
+    const [slow, first, second] = [this.run(), this.run(), this.node('sleep')];
+    for (const { name } of [slow, first, second]) this.takeTime(name);
+    const branches = [
+      [this.other(), this.safeStep()],
+      [slow, ...this.several(0, 1, () => this.timed({ forks: 0, children: 0 }))],
+    ];
+    return this.node('scope', { body: [this.node(this.pick(['race', 'race', 'all']), { branches }), first, second] });
   }
 
   private attempt(room: Room) {

@@ -46,7 +46,16 @@ export class TaskExecution {
   readonly facts = new Map<string, string>();
   /** What is wrong, whatever the plain function does. */
   readonly violations: string[] = [];
-  readonly counts = { effects: 0, replays: 0, stops: 0, crashes: 0, repeats: 0, retries: 0, restarts: 0 };
+  readonly counts = {
+    effects: 0,
+    replays: 0,
+    stops: 0,
+    crashes: 0,
+    repeats: 0,
+    retries: 0,
+    cancellations: 0,
+    restarts: 0,
+  };
   /** For the report of a difference. */
   readonly log: string[] = [];
   readonly plain: PlainExecution;
@@ -56,7 +65,10 @@ export class TaskExecution {
   private readonly stage;
   private readonly workerClient;
   private readonly random;
+  /** The keys of the steps that fail until the next `retry()`. */
   private readonly outages: Set<string>;
+  /** The ticks at which the root is cancelled and retried. */
+  private readonly cancellations: readonly number[];
   private readonly workers = new Set<Worker>();
   private readonly working: Promise<void>[] = [];
   /** By `ROUND LABEL`. */
@@ -72,12 +84,13 @@ export class TaskExecution {
   private round = 0;
 
   /** plain-comparison.ts defines the `stage`. */
-  constructor(stage, plain: PlainExecution, outages: readonly string[]) {
+  constructor(stage, plain: PlainExecution, { outages, cancellations }) {
     const { seed } = plain.program;
     const options = { input: WORKER_INPUT, attempts: ATTEMPTS, backoffMs: 10 };
     this.stage = stage;
     this.plain = plain;
     this.outages = new Set(outages);
+    this.cancellations = cancellations;
     this.random = seededRandom(-seed);
     this.interruptions = INTERRUPTIONS[seed % INTERRUPTIONS.length];
     this.root = defineTask(`root-${seed}`, options);
@@ -94,10 +107,25 @@ export class TaskExecution {
     this.runs.set('0 root', await starter.start(ROOT_INPUT, { id: 'root' }));
   }
 
-  async sendSignals(): Promise<void> {
+  /** Does what comes from outside at this tick. */
+  async interfere(): Promise<void> {
     const { signals, program } = this.plain;
+    if (this.cancellations.includes(this.stage.tick())) await this.cancelAndRetry();
     for (const { run, name } of signals.filter(({ tick }) => tick === this.stage.tick()))
       this.note(`send to ${run} ${name}`, String(await this.runs.get(run)?.send(name, VALUES[program.values[name]]())));
+  }
+
+  /** The retry either overtakes the worker that ends the run, or follows it. */
+  private async cancelAndRetry(): Promise<void> {
+    const run = this.runs.get(`${this.round} root`);
+    this.count('cancellations', await run.cancel());
+    if (this.random() < 0.5) await this.stage.cluster.advanceTime(10);
+    await this.retry({});
+  }
+
+  private async retry(options): Promise<void> {
+    const refused = (error) => this.violations.push(`retry() was refused: ${error.message}`);
+    await this.runs.get('0 root').retry(options).catch(refused);
   }
 
   /** Acts as the operator, once the root has ended. */
@@ -105,16 +133,15 @@ export class TaskExecution {
     const run = this.runs.get('0 root');
     const info = await run.info();
     if (info.state !== 'failed') return;
-    const refused = (error) => this.violations.push(`retry() was refused: ${error.message}`);
     if (this.metOutages.length > 0) {
       for (const key of this.metOutages.splice(0)) this.outages.delete(key);
       this.count('retries', showError(info.error));
-      await run.retry().catch(refused);
+      await this.retry({});
     } else if (this.plain.program.restarts && this.round === 0) {
       this.noteEnd('0 root', info);
       this.runs.set(`${++this.round} root`, run);
       this.count('restarts', showError(info.error));
-      await run.retry({ restart: true }).catch(refused);
+      await this.retry({ restart: true });
     }
   }
 

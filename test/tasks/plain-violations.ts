@@ -4,6 +4,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { test } from 'node:test';
 import { Replay } from '../../src/client/tasks/replay.ts';
 import { Run } from '../../src/client/tasks/run.ts';
+import { CalledSteps } from '../../src/tasks/called-steps.ts';
 import { RunMachine } from '../../src/tasks/index.ts';
 import { compareWithPlainFunctions, seedsFrom } from './plain-comparison.ts';
 
@@ -33,7 +34,7 @@ export const VIOLATIONS = [
         return retry.call(this, { restart: true });
       },
     shows: /was repeated without a crash/,
-    foundWith: 25,
+    foundWith: 45,
   },
   {
     law: 'a map settles when all of its children have ended',
@@ -60,6 +61,18 @@ export const VIOLATIONS = [
     foundWith: 218,
   },
   {
+    law: 'a replay sees what the first execution saw',
+    fault: 'a replay skips a recorded step that follows another await',
+    method: [CalledSteps.prototype, 'resolveNext'],
+    wrap: (resolveNext) =>
+      function () {
+        this.forgetUncalled();
+        return resolveNext.call(this);
+      },
+    shows: /^view of .* race\d+ has changed from/,
+    foundWith: 138,
+  },
+  {
     law: "a step runs in its caller's async context",
     fault: 'a step runs in the context of its worker',
     method: [Replay.prototype, 'call'],
@@ -77,7 +90,7 @@ export const VIOLATIONS = [
     method: [Replay.prototype, 'abortSignal'],
     wrap: () => () => new AbortController().signal,
     shows: /^effect of .*\n *plain: undefined/,
-    foundWith: 294,
+    foundWith: 300,
   },
   {
     law: 'a worker leaves a run between steps',
@@ -96,7 +109,7 @@ export const VIOLATIONS = [
         returned.call(this, name, result.kind === 'deferral' ? { ...result, kind: 'error' } : result, nowMs);
       },
     shows: /^effect of .* attempt 4\n.*\n *task: +undefined/,
-    foundWith: 91,
+    foundWith: 171,
   },
 ];
 
