@@ -1,5 +1,6 @@
 import { FlotillaClient } from 'flotilla/client';
-import { InputError, requireText, serveSite } from '../site.mjs';
+import { InputError } from '../../shared/http.mjs';
+import { requireText, serveSite } from '../site.mjs';
 
 /** @param {import('../site.mjs').Config} config */
 export async function startPublisher({ port, flotilla, topics }) {
