@@ -36,6 +36,7 @@ export const ALWAYS = [
   // The manual's examples, and this selection.
   'test/house/examples.',
   'test/package/application.',
+  'test/cluster/console/agent.',
   'test/house/sets.',
 ];
 
