@@ -1,4 +1,4 @@
-/** A preload that replaces the model of cluster-examples/agent. A reply pauses after eight tokens while a file exists. */
+/** A preload that makes the model of cluster-examples/agent pause after eight tokens while a file exists. */
 import { existsSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';

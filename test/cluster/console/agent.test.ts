@@ -15,7 +15,7 @@ import { assertNoWarnings } from '../../support/warnings.ts';
 const ANYTHING_ELSE = 'Is there anything else that I can do for you today?';
 const HELP = 'I can look up or refund an order, given its number.';
 
-test('the agent example repeats no text and no tool after a reload, a killed worker or a killed leader', async (context) => {
+test('the agent example repeats no text or tool after a reload, a killed worker or leader', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-agent-'));
   const pauseFile = join(folder, 'pause');
   const firstPort = await freePortRange(3);
