@@ -31,14 +31,15 @@ export function retryModeOf(restart: boolean | undefined): RetryMode {
   return restart ? 'restart' : 'continue';
 }
 
-export function retryRun(store: RunStore, run: RunName, mode: RetryMode): Promise<void> {
+export function retryRun(store: RunStore, run: RunName, mode: RetryMode, reopenId?: string): Promise<void> {
   return changeRun(store, run, async (inspected) => {
     if (inspected === undefined) throw runNotFound(run);
-    const { state } = inspected;
+    const { state, view } = inspected;
+    if (reopenId !== undefined && reopenId === view.record.reopenId) return { result: undefined };
     if (state !== 'failed' && state !== 'cancelled') throw cannotRetry(run, `it is ${state}`);
     const obstacle = await findObstacle(store, inspected, mode);
     if (obstacle !== undefined) throw cannotRetry(run, obstacle);
-    return { result: undefined, write: reopening(inspected, retriedRecord(inspected, mode)) };
+    return { result: undefined, write: reopening(inspected, { ...retriedRecord(inspected, mode), ...(reopenId && { reopenId }) }) };
   });
 }
 
@@ -101,7 +102,7 @@ function reopenedSteps(run: InspectedRun, mode: 'retry' | 'continue'): StepRecor
     if (hasEnded(step) && (step.stepsAtFailure ?? 0) < since) return step;
     const { name, kind, signal, refused, startedMs, wakeMs, children } = step;
     const reopen = children !== undefined && children.started > 0 ? mode : undefined;
-    const again = children && { ...children, failure: undefined, failed: undefined, reopen };
+    const again = children && { ...children, failure: undefined, failed: undefined, reopen, reopenId: run.basis.endId };
     return { name, kind, signal, refused, startedMs, wakeMs: kind === 'run' ? undefined : wakeMs, children: again };
   });
 }

@@ -85,6 +85,8 @@ export interface Children {
   readonly reportedMs?: number | undefined;
   /** Set by the parent's `retry()`, until a worker has retried the unfinished children in the same way. */
   readonly reopen?: 'retry' | 'continue' | undefined;
+  /** Names that retry, so that a worker that takes over does not retry a child again. */
+  readonly reopenId?: string | undefined;
   /** The failures that were reported up to this event id are from before that. */
   readonly reopenedThrough?: string | undefined;
 }
@@ -108,6 +110,8 @@ export interface RunRecord extends Attempts {
   readonly startedMs?: number | undefined;
   readonly endedMs?: number | undefined;
   readonly restarts?: number | undefined;
+  /** The `reopenId` with which its parent has last retried it. */
+  readonly reopenId?: string | undefined;
   /** The last work that preceded an error of the handler itself. It may be a compensation, until a replay calls it. */
   readonly threwAfter?: string | undefined;
   /** The handler does not run before this time: the end of a delay or of its backoff. */

@@ -58,7 +58,7 @@ export async function signalRun(
 ): Promise<boolean> {
   const { start, check } = sending;
   if (signal.id === undefined && start !== undefined)
-    throw invalidArgument('start: needs an id, so that a repeated request does not start the run again');
+    throw invalidArgument('start: needs an id for the signal, so that a repeated request does not start the run again');
   const sent = { ...signal, start: start && startInputOf(start) };
   signalEvent(run, sent, []);
   return signal.id === undefined ? await sendFirst(store, run, sent, check) : await enqueue(store, run, sent, start);

@@ -241,6 +241,8 @@ exports:
   flotilla/client type PostgresPool: $PostgresPool
   flotilla/client type PostgresTransaction: $PostgresTransaction
   flotilla/client type Producer: $Producer
+  flotilla/client type ProgressOptions: $ProgressOptions
+  flotilla/client type ProgressUpdate: $ProgressUpdate
   flotilla/client type Projection: $Projection
   flotilla/client type ProjectionContext: $ProjectionContext
   flotilla/client type ProjectionErrorContext: $ProjectionErrorContext
@@ -271,6 +273,7 @@ exports:
   flotilla/client type ReleaseOptions: $ReleaseOptions
   flotilla/client type Replica: $Replica
   flotilla/client type ReplicaPurge: $ReplicaPurge
+  flotilla/client type Restart: $Restart
   flotilla/client type RetentionHold: $RetentionHold
   flotilla/client type RetentionPreview: $RetentionPreview
   flotilla/client type RetryAfter: $RetryAfter
@@ -288,7 +291,14 @@ exports:
   flotilla/client type ScheduledOptions: $ScheduledOptions
   flotilla/client type ScheduledState: [ '"cancelled"', '"due"', '"pending"' ]
   flotilla/client type SecretOptions: $SecretOptions
+  flotilla/client type SendOptions: $SendOptions
   flotilla/client type SetStreamOptions: $SetStreamOptions
+  flotilla/client type SignalDraftOptions: $SignalDraftOptions
+  flotilla/client type SignalInfo: $SignalInfo
+  flotilla/client type SignalSchemas:
+    "[key]": { (of): $StandardSchema, <0>: unknown, <1>: unknown }
+  flotilla/client type SignalValues:
+    "[key]": generic
   flotilla/client type SnapshotOptions: $SnapshotOptions
   flotilla/client type SqliteCheckpoint: $SqliteCheckpoint
   flotilla/client type SqliteCheckpointOptions: $SqliteCheckpointOptions
@@ -303,6 +313,7 @@ exports:
   flotilla/client type StepFailed: $StepFailed
   flotilla/client type StepInfo: $StepInfo
   flotilla/client type Steps: $Steps
+  flotilla/client type Stored: generic
   flotilla/client type StreamAncestor: $StreamAncestor
   flotilla/client type StreamBackupStatus: $StreamBackupStatus
   flotilla/client type StreamChanges: $StreamChanges
@@ -315,7 +326,12 @@ exports:
   flotilla/client type TaskDefinition: $TaskDefinition
   flotilla/client type TaskDraft: $TaskDraft
   flotilla/client type TaskHandler:
-    (): { arg0: generic, arg1: $Steps, returns: [ generic, { Promise<0>: generic } ] }
+    ():
+      {
+        arg0: generic,
+        arg1: { (of): $Steps, <0>: generic, <1>: generic },
+        returns: [ $Restart, generic, { Promise<0>: [ $Restart, generic ] } ]
+      }
   flotilla/client type TaskOptions: $TaskOptions
   flotilla/client type TenantInfo: $TenantInfo
   flotilla/client type TokenOptions: $TokenOptions
@@ -447,6 +463,7 @@ exports:
   flotilla/client value Receipt:
     new(): { arg0: $EventId, arg1: number, arg2: $ReceiptEntry, returns: $Receipt }
   flotilla/client value RecurringSchedule: {}
+  flotilla/client value Restart: {}
   flotilla/client value RetryAfter:
     new(): { arg0: number, arg1?: string, arg2?: ErrorOptions, returns: $RetryAfter }
   flotilla/client value Run: {}
@@ -473,8 +490,8 @@ exports:
     ():
       {
         arg0: string,
-        arg1?: { (of): $TaskOptions, <0>: generic, <1>: generic },
-        returns: { (of): $TaskDefinition, <0>: generic, <1>: generic }
+        arg1?: { (of): $TaskOptions, <0>: generic, <1>: generic, <2>: generic },
+        returns: { (of): $TaskDefinition, <0>: generic, <1>: generic, <2>: generic }
       }
   flotilla/client value postgresCheckpoint:
     ():
@@ -1482,7 +1499,11 @@ types:
       }
     task:
       {
-        (): { arg0: { (of): $TaskDefinition, <0>: generic, <1>: generic }, returns: { (of): $Task, <0>: generic, <1>: generic } }
+        ():
+          {
+            arg0: { (of): $TaskDefinition, <0>: generic, <1>: generic, <2>: generic },
+            returns: { (of): $Task, <0>: generic, <1>: generic, <2>: generic }
+          }
       }
     trace: { (): { arg0: string, arg1?: $TraceOptions, returns: { Promise<0>: $Trace } } }
     transferLeadership: { (): { arg0?: number, arg1?: $CallOptions, returns: { Promise<0>: [ number, undefined ] } } }
@@ -2020,13 +2041,28 @@ types:
     cursor: string
     endedAt: [ Date, undefined ]
     error: [ $RunError, undefined ]
-    errors: { Array<0>: { at: Date, message: string, name: string, stack?: string, step?: string } }
+    errors:
+      {
+        Array<0>:
+          {
+            at: Date,
+            cause?: $RunError,
+            code?: [ number, string ],
+            errors?: { Array<0>: $RunError },
+            message: string,
+            name: string,
+            stack?: string,
+            step?: string
+          }
+      }
     id: string
     input: generic
     output: [ generic, undefined ]
     parent: [ $RunName, undefined ]
     priority: number
     progress: unknown
+    restarts: number
+    signals: { Array<0>: $SignalInfo }
     startedAt: [ Date, undefined ]
     state: [ '"cancelled"', '"failed"', '"queued"', '"running"', '"succeeded"', '"waiting"' ]
     steps: { Array<0>: $StepInfo }
@@ -2300,6 +2336,12 @@ types:
         (): { arg0: { id: string }, arg1: { Array<0>: $EventInput }, arg2?: $AppendOptions, returns: { Promise<0>: $Receipt } }
       }
     writable: boolean
+  $ProgressOptions:
+    after?: string
+    signal?: AbortSignal
+  $ProgressUpdate:
+    cursor: string
+    value: unknown
   $Projection:
     (class): "true"
     create: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
@@ -2557,6 +2599,8 @@ types:
     processedBytes: number
     startsInMs?: number
     state: [ '"hidden"', '"pending"', '"purged"', '"unreachable"' ]
+  $Restart:
+    (class): "true"
   $RestoreIntoOptions:
     backupDirectory: string
     backupKey?: string
@@ -2724,13 +2768,18 @@ types:
             returns: { Promise<0>: [ '"cancelled"', '"failed"', '"queued"', '"running"', '"succeeded"', '"waiting"' ] }
           }
       }
+    draft: { (): { arg0: generic, arg1: generic, arg2?: $SignalDraftOptions, returns: $TaskDraft } }
     id: string
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: { (of): $RunInfo, <0>: generic, <1>: generic } } } }
     isDuplicate: boolean
+    progress: { (): { arg0?: $ProgressOptions, returns: { AsyncGenerator<0>: $ProgressUpdate } } }
     result: { (): { arg0?: $JobWaitOptions, returns: { Promise<0>: generic } } }
     retry: { (): { arg0?: $RetryRunOptions, returns: { Promise<0>: void } } }
-    send: { (): { arg0: string, arg1: unknown, arg2?: $CallOptions, returns: { Promise<0>: boolean } } }
+    send: { (): { arg0: generic, arg1: generic, arg2?: { (of): $SendOptions, <0>: generic }, returns: { Promise<0>: boolean } } }
   $RunError:
+    cause?: $RunError
+    code?: [ number, string ]
+    errors?: { Array<0>: $RunError }
     message: string
     name: string
     stack?: string
@@ -2740,13 +2789,28 @@ types:
     createdAt: Date
     endedAt: [ Date, undefined ]
     error: [ $RunError, undefined ]
-    errors: { Array<0>: { at: Date, message: string, name: string, stack?: string, step?: string } }
+    errors:
+      {
+        Array<0>:
+          {
+            at: Date,
+            cause?: $RunError,
+            code?: [ number, string ],
+            errors?: { Array<0>: $RunError },
+            message: string,
+            name: string,
+            stack?: string,
+            step?: string
+          }
+      }
     id: string
     input: generic
     output: [ generic, undefined ]
     parent: [ $RunName, undefined ]
     priority: number
     progress: unknown
+    restarts: number
+    signals: { Array<0>: $SignalInfo }
     startedAt: [ Date, undefined ]
     state: [ '"cancelled"', '"failed"', '"queued"', '"running"', '"succeeded"', '"waiting"' ]
     steps: { Array<0>: $StepInfo }
@@ -2792,6 +2856,10 @@ types:
   $SecretOptions:
     overlapMs?: number
     secret?: string
+  $SendOptions:
+    id?: string
+    signal?: AbortSignal
+    start?: { input: generic, priority?: number, tags?: { Array<0>: string } }
   $SetStreamOptions:
     dryRun?: boolean
     signal?: AbortSignal
@@ -2808,6 +2876,16 @@ types:
     promised?: { Array<0>: $Member }
     stampedBoot?: number
     trackedBoot?: number
+  $SignalDraftOptions:
+    id?: string
+    tags?: { Array<0>: string }
+  $SignalInfo:
+    at: Date
+    error: [ string, undefined ]
+    id: [ string, undefined ]
+    isRead: boolean
+    name: string
+    value: unknown
   $SnapshotOptions:
     deserialize?: { (): { arg0: unknown, returns: generic } }
     every?: number
@@ -2880,10 +2958,25 @@ types:
     children: [ undefined, { ids: { Array<0>: string }, succeeded: number, task: string } ]
     endedAt: [ Date, undefined ]
     error: [ $RunError, undefined ]
+    errors:
+      {
+        Array<0>:
+          {
+            at: Date,
+            cause?: $RunError,
+            code?: [ number, string ],
+            errors?: { Array<0>: $RunError },
+            message: string,
+            name: string,
+            stack?: string,
+            step?: string
+          }
+      }
     failures: number
     kind: [ '"call"', '"map"', '"run"', '"sleep"', '"waitFor"' ]
     name: string
     result: unknown
+    signal: [ string, undefined ]
     startedAt: Date
     state: [ '"failed"', '"open"', '"succeeded"' ]
     wakeAt: [ Date, undefined ]
@@ -2894,7 +2987,13 @@ types:
         ():
           {
             arg0: string,
-            arg1: { (of): $TaskDefinition, <0>: generic, <1>: generic },
+            arg1:
+              {
+                (of): $TaskDefinition,
+                <0>: generic,
+                <1>: generic,
+                <2>: { "[key]": { (of): $StandardSchema, <0>: unknown, <1>: unknown } }
+              },
             arg2: generic,
             returns: { Promise<0>: generic }
           }
@@ -2905,12 +3004,19 @@ types:
         ():
           {
             arg0: string,
-            arg1: { (of): $TaskDefinition, <0>: generic, <1>: generic },
+            arg1:
+              {
+                (of): $TaskDefinition,
+                <0>: generic,
+                <1>: generic,
+                <2>: { "[key]": { (of): $StandardSchema, <0>: unknown, <1>: unknown } }
+              },
             arg2: { Array<0>: generic },
             returns: { Promise<0>: { Array<0>: generic } }
           }
       }
     progress: { (): { arg0: unknown, returns: { Promise<0>: void } } }
+    restart: { (): { arg0: generic, returns: $Restart } }
     run:
       {
         ():
@@ -2923,7 +3029,14 @@ types:
       }
     signal: AbortSignal
     sleep: { (): { arg0: string, arg1: number, returns: { Promise<0>: void } } }
-    waitFor: { (): { arg0: string, arg1?: { timeoutMs?: number }, returns: { Promise<0>: [ generic, undefined ] } } }
+    waitFor:
+      {
+        ():
+          [
+            { arg0: generic, arg1?: { timeoutMs?: undefined }, returns: { Promise<0>: generic } },
+            { arg0: generic, arg1: { timeoutMs?: number }, returns: { Promise<0>: [ generic, undefined ] } }
+          ]
+      }
   $StoppedNodeAddress:
     actor: number
     dataDir: string
@@ -3046,18 +3159,34 @@ types:
   $Task:
     (class): "true"
     draft: { (): { arg0: generic, arg1?: $DraftOptions, returns: $TaskDraft } }
-    get: { (): { arg0: string, returns: { (of): $Run, <0>: generic, <1>: generic } } }
+    get: { (): { arg0: string, returns: { (of): $Run, <0>: generic, <1>: generic, <2>: generic } } }
     list:
       {
         (): { arg0?: $ListRunsOptions, returns: { Promise<0>: { Array<0>: { (of): $ListedRun, <0>: generic, <1>: generic } } } }
       }
     name: string
-    start: { (): { arg0: generic, arg1?: $StartOptions, returns: { Promise<0>: { (of): $Run, <0>: generic, <1>: generic } } } }
+    start:
+      {
+        ():
+          {
+            arg0: generic,
+            arg1?: $StartOptions,
+            returns: { Promise<0>: { (of): $Run, <0>: generic, <1>: generic, <2>: generic } }
+          }
+      }
     work:
       {
         ():
           {
-            arg0: { (): { arg0: generic, arg1: $Steps, returns: [ generic, { Promise<0>: generic } ] } },
+            arg0:
+              {
+                ():
+                  {
+                    arg0: generic,
+                    arg1: { (of): $Steps, <0>: { "[key]": generic }, <1>: generic },
+                    returns: [ $Restart, generic, { Promise<0>: [ $Restart, generic ] } ]
+                  }
+              },
             arg1?: $WorkOptions,
             returns: { Promise<0>: void }
           }
@@ -3067,6 +3196,7 @@ types:
     input: [ generic, undefined ]
     name: string
     output: [ generic, undefined ]
+    signals: [ generic, undefined ]
   $TaskDraft:
     contentType?: string
     data?: [ Uint8Array, "null", number, object, string, boolean ]
@@ -3077,7 +3207,7 @@ types:
     occurredAt?: [ Date, number, string ]
     parentId?: string
     tags?: { Array<0>: string }
-    type: '"start"'
+    type: [ '"signal"', '"start"' ]
   $TaskOptions:
     attempts?: number
     backoffMs?: number
@@ -3085,6 +3215,7 @@ types:
     output?: generic
     perTenant?: { maxInFlight?: number, rateLimit?: $GroupRateLimit }
     rateLimit?: $GroupRateLimit
+    signals?: generic
     tenant?: { (): { arg0: generic, returns: string } }
   $TenantInfo:
     backlog: number
@@ -3646,7 +3777,11 @@ types:
       }
     task:
       {
-        (): { arg0: { (of): $TaskDefinition, <0>: generic, <1>: generic }, returns: { (of): $Task, <0>: generic, <1>: generic } }
+        ():
+          {
+            arg0: { (of): $TaskDefinition, <0>: generic, <1>: generic, <2>: generic },
+            returns: { (of): $Task, <0>: generic, <1>: generic, <2>: generic }
+          }
       }
     trace: { (): { arg0: string, arg1?: $TraceOptions, returns: { Promise<0>: $Trace } } }
     transferLeadership: { (): { arg0?: number, arg1?: $CallOptions, returns: { Promise<0>: [ number, undefined ] } } }

@@ -249,6 +249,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   StreamWriter: { unrestricted: 'producer' },
   ListStreamsRequest: { narrows: 'limit after' },
   GetStreamRequest: { target: 'stream' },
+  GetStreamLimitsRequest: { target: 'stream' },
   DeleteStreamRequest: { target: 'stream' },
   EraseRequest: {
     target: 'stream',

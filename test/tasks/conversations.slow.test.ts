@@ -178,7 +178,7 @@ test('a draft sends a signal together with other events', async () => {
   assert.deepEqual(replies, ['a', 'b']);
 });
 
-test('progress() yields every value once, also through a wait and a restart, and resumes from each cursor', async () => {
+test('progress() yields every value once, through a wait and a restart, and resumes from each cursor', async () => {
   await using kit = await taskCluster();
   const task = kit.serve('flow', async (round, step) => {
     await step.progress(`round ${round}`);

@@ -95,7 +95,7 @@ export async function reopenChildren(claim: Claim, children: Children): Promise<
     },
   };
   const reopen = (child: RunName): Promise<void> =>
-    retryRun(store, child, children.reopen ?? 'retry').catch((error: unknown) => {
+    retryRun(store, child, children.reopen ?? 'retry', children.reopenId).catch((error: unknown) => {
       if (!hasCode(error, 'CONDITION_FAILED') && !hasCode(error, 'NOT_FOUND')) throw error;
     });
   await Array.fromAsync(inBatches(childrenNamed(children, unfinishedIndexes(children)), reopen));

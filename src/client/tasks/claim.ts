@@ -17,21 +17,30 @@ import {
   type OwnWrite,
   openChildren,
   type RunFilter,
+  type RunRecord,
   type RunStore,
   type RunView,
   runEvent,
   runNamespace,
+  type ShortRecord,
   taskGlobs,
 } from '../../tasks/index.ts';
 import type { Delivery } from '../consumers/delivery.ts';
 import type { AppendOptions } from '../produce/append-options.ts';
 import type { Receipt } from '../produce/receipt.ts';
 import { conditionOf, type TaskClient } from './client-store.ts';
-import type { StoredForm } from './record-writer.ts';
 
 /** The run was cancelled, erased or claimed by another worker. */
 export class Fenced extends Error {
   override readonly name = 'Fenced';
+}
+
+/** A record as it is stored. See record-writer.ts. */
+export interface StoredForm {
+  readonly record: RunRecord | ShortRecord;
+  readonly tags: readonly string[];
+  /** Must follow the record in its batch: the steps that a short one cannot have. */
+  readonly following: readonly NewRunEvent[];
 }
 
 type ClaimContext = Pick<Claim, 'client' | 'store' | 'longestTimerMs'>;

@@ -45,6 +45,8 @@ export interface TaskOptions<
   readonly attempts?: number | undefined;
   /** The first retry delay, which doubles up to 5 minutes. Jitter shortens each delay by up to half. Default: 1 s. */
   readonly backoffMs?: number | undefined;
+  /** How long the runs of a worker that has crashed or lost its connection wait for another one. Default: 30 s. */
+  readonly ackTimeoutMs?: number | undefined;
   /** Names the tenant of an input. Tenants take turns, so that one's backlog does not delay the others. */
   readonly tenant?: ((input: SchemaOutput<Input>) => string) | undefined;
   /** Limits each tenant across all workers. A run that waits does not count as in flight. */
@@ -91,6 +93,7 @@ const checkTaskOptions = optionsCheck<TaskOptions<StandardSchema, StandardSchema
   signals: 'object',
   attempts: 'any',
   backoffMs: 'any',
+  ackTimeoutMs: 'number',
   tenant: 'function',
   perTenant: 'object',
   rateLimit: 'object',
@@ -149,8 +152,9 @@ export class TaskDefinition<
 
   /** @internal Null removes a limit that an earlier release has stored. */
   get settings(): GroupOptions {
-    const { tenant, perTenant, rateLimit = null } = this.options;
-    return { ...this.queue, rateLimit, fairness: tenant ? { by: { tag: TAGS.tenant }, ...perTenant } : null };
+    const { tenant, perTenant, rateLimit = null, ackTimeoutMs } = this.options;
+    const fairness = tenant ? { by: { tag: TAGS.tenant }, ...perTenant } : null;
+    return { ...this.queue, rateLimit, fairness, ...(ackTimeoutMs !== undefined && { ackTimeoutMs }) };
   }
 
   /** @internal Throws INVALID_ARGUMENT, which names `field`. */

@@ -14,8 +14,8 @@ import {
   TAGS,
   type Wait,
 } from '../../tasks/index.ts';
-import type { Claim } from './claim.ts';
-import { type StoredForm, storedFormOf } from './record-writer.ts';
+import type { Claim, StoredForm } from './claim.ts';
+import { storedFormOf } from './record-writer.ts';
 import { failureOfChild } from './recorded-errors.ts';
 import { watchEvent } from './watch.ts';
 

@@ -6,23 +6,14 @@ import {
   baseTag,
   jsonBytes,
   MESSAGE_TYPES,
-  type NewRunEvent,
   newBase,
   type RunRecord,
-  type ShortRecord,
   shortRecordOf,
   TASK_LIMITS,
   WHOLE_WAIT_BYTES,
   withMarker,
 } from '../../tasks/index.ts';
-import type { Claim } from './claim.ts';
-
-export interface StoredForm {
-  readonly record: RunRecord | ShortRecord;
-  readonly tags: readonly string[];
-  /** Must follow the record in its batch: the steps that a short one cannot have. */
-  readonly following: readonly NewRunEvent[];
-}
+import type { Claim, StoredForm } from './claim.ts';
 
 /** A base is replaced once a reader gets this many times the record's size, so that reads stay linear. */
 const READ_FACTOR = 4;
