@@ -6,6 +6,7 @@ import { toolFor } from './tools.mjs';
 export const agent = defineTask('agent', {
   input: z.array(z.object({ role: z.string(), text: z.string() })),
   signals: { message: z.string().min(1).max(2000), approval: z.object({ call: z.string(), isApproved: z.boolean() }) },
+  ackTimeoutMs: 5000,
 });
 
 /**

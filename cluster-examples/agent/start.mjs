@@ -26,8 +26,6 @@ function startWorker() {
 
 await runWithCluster({ dataDir: values['data-dir'], firstPort: values['port-base'] }, async () => {
   const client = new FlotillaClient({ hosts });
-  // A killed worker's reply continues when its lease ends, which takes 30 s by default.
-  await client.group('task.agent', { ackTimeoutMs: 5000 }).create();
   console.log(`\nChat: ${await serveChat(client, Number(values.port))}/`);
   startWorker();
 });
