@@ -2,7 +2,8 @@
  * A run does what its handler would do as a plain async function. This test generates handlers, and runs each once as
  * a plain function and once as a task. The task's workers are stopped or crashed at every step, its handler throws
  * errors that the next attempt does not meet, and outages and cancellations end its runs until an operator calls
- * `retry()`. A restart corresponds to a second call of the function.
+ * `retry()`. A restart corresponds to a second call of the function. Every fourth handler also takes repeated signals,
+ * calls `step.restart()`, and may have a record that needs a base.
  *
  * Both must produce the same facts, for the root and for each child:
  *

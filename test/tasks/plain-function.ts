@@ -5,7 +5,17 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Permanent, RetryAfter, StepFailed } from '../../src/client/index.ts';
-import { ATTEMPTS, CHILD_OUTPUT, handle, INPUT, ROOT_INPUT, scope, show, showError, TICK_MS } from './plain-handler.ts';
+import {
+  ATTEMPTS,
+  CHILD_OUTPUT,
+  firstInputOf,
+  handle,
+  INPUT,
+  scope,
+  show,
+  showError,
+  TICK_MS,
+} from './plain-handler.ts';
 import { type Program, VALUES } from './plain-programs.ts';
 
 const NEVER = () => new Promise<never>(() => undefined);
@@ -40,6 +50,11 @@ class PlainRun {
     const { plain, key } = this;
     try {
       const result = await scope.exit(() => handle(plain.program, this.world(), this.input, this.steps()));
+      if (result.restartsWith !== undefined) {
+        this.cancel();
+        plain.rootInput = result.restartsWith;
+        return new PlainRun(plain, plain.rootInput).call();
+      }
       const output = outputSchema?.parse(result) ?? result;
       await this.end(`succeeded with ${show(output)}`);
       return output;
@@ -140,7 +155,9 @@ class PlainRun {
     return {
       run: (name, fn, { attempts = ATTEMPTS }) => this.settle(this.runStep(name, fn, attempts)),
       sleep: (name, ms) => this.wait(this.after(name, ms / TICK_MS)),
-      waitFor: (name, { timeoutMs }) => this.wait(this.waitFor(name, timeoutMs)),
+      waitFor: (name, { timeoutMs }) =>
+        this.wait(name === 'message' ? Promise.resolve(this.plain.messages.shift()) : this.waitFor(name, timeoutMs)),
+      restart: (restartsWith) => ({ restartsWith }),
       call: (name, _task, input) => this.wait(this.runChildren(name, [input]).then(([output]) => output)),
       map: (name, _task, inputs) => this.wait(this.runChildren(name, inputs)),
       progress: async ({ name }) => {
@@ -175,6 +192,10 @@ class PlainRun {
       },
       hasHiccup: () => false,
       send: async (name, value) => this.signal(name).resolve(value),
+      post: async (text) => {
+        if (!plain.posted.has(text)) plain.messages.push(text);
+        plain.posted.add(text);
+      },
     };
   }
 }
@@ -207,11 +228,16 @@ export class PlainExecution {
   /** The last tick at which anything was due, even if it was aborted. */
   lastTick = 0;
   round = 0;
+  rootInput;
+  /** The unread messages, and the ids of all. */
+  messages: string[] = [];
+  readonly posted = new Set<string>();
   private timers = [];
 
   constructor(program: Program, outage?: string) {
     this.program = program;
     this.outage = outage;
+    this.rootInput = firstInputOf(program);
   }
 
   after(ticks: number, key: string, isWanted: () => boolean): Promise<void> {
@@ -231,9 +257,11 @@ export class PlainExecution {
   }
 
   async run(): Promise<this> {
-    const call = () => new PlainRun(this, ROOT_INPUT).call();
+    const call = () => new PlainRun(this, this.rootInput).call();
     const restart = () => {
       this.round++;
+      this.messages = [];
+      this.posted.clear();
       return call();
     };
     call()
@@ -275,7 +303,7 @@ export async function findHarmlessOutages({ program, starts, busy }: PlainExecut
     const [round, , name] = key.split(' ');
     if (round !== '0' || busy.get(tick)?.some((other) => other !== name)) continue;
     const { facts, retriable } = await new PlainExecution(program, key).run();
-    const end = facts.get('end of 0 root');
+    const end = facts.get('end of 0 root') ?? facts.get('end of 0 prelude');
     const isCaught = facts.entries().some(([fact, what]) => fact.startsWith('view') && what.includes('OUTAGE'));
     if (end.includes('OUTAGE') && end.endsWith(` at ${tick}`) && !isCaught && retriable.size === 0) found.push(key);
   }

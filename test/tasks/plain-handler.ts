@@ -28,7 +28,11 @@ export const CHILD_OUTPUT = z.object({
   count: z.number().transform((count) => count + 1),
   results: z.array(z.unknown()),
 });
-export const ROOT_INPUT = { label: 'root', due: '2020-02-29T00:00:00.000Z' };
+const ROOT_INPUT = { label: 'root', due: '2020-02-29T00:00:00.000Z' };
+
+export function firstInputOf({ runs }: Program) {
+  return 'prelude' in runs ? { label: 'prelude' } : ROOT_INPUT;
+}
 
 /** The handler's surroundings. A `key` has the form `ROUND LABEL NAME`, and the round rises with a restart. */
 export interface World {
@@ -47,6 +51,8 @@ export interface World {
   /** Whether the handler should now throw an error that its next attempt will not meet. */
   hasHiccup(key: string): boolean;
   send(name: string, value: unknown): Promise<unknown>;
+  /** Sends the signal `message`, with this text as its value and its id. */
+  post(text: string): Promise<unknown>;
 }
 
 export const scope = new AsyncLocalStorage<string>();
@@ -122,6 +128,8 @@ class Call {
         return step.sleep(name, ms);
       case 'waitFor':
         return step.waitFor(name, { timeoutMs: ms });
+      case 'take':
+        return step.waitFor('message', { timeoutMs: 0 });
       case 'call':
         return step.call(name, world.childTask, inputOf(node.input));
       case 'map':
@@ -177,10 +185,11 @@ class Call {
     if (name in program.ticks) await world.work(key, program.ticks[name], context);
     if (node.progress === 'inside') await this.step.progress({ run: this.run, name });
     if (node.sends) await world.send(node.sends, VALUES[program.values[node.sends]]());
+    for (const text of node.posts ?? []) await world.post(text);
     await world.effect(key, `after ${previous} in ${scope.getStore()}`, context);
     if (thrown === 'deferral') throw new RetryAfter((program.ticks[`${name} defer`] ?? 0) * TICK_MS);
     if (thrown !== undefined) throw plannedError(thrown === 'permanent' ? Permanent : Error, name);
-    return VALUES[program.values[name]]();
+    return node.length ? name.padEnd(node.length, '\u00e9"') : VALUES[program.values[name]]();
   }
 }
 
@@ -188,5 +197,6 @@ export async function handle(program: Program, world: World, input, step) {
   const previous = show(input);
   spoil(input.due);
   const results = await new Call(program, world, step, input).sequence(program.runs[input.label], previous);
-  return { count: results.length, results };
+  if (input.label !== 'prelude') return { count: results.length, results };
+  return step.restart({ ...ROOT_INPUT, previous: hash('sha256', show(results)) });
 }

@@ -27,7 +27,7 @@ export const VALUES = [
 
 export interface Program {
   readonly seed: number;
-  /** The statements of each run, by the run's label. The first run is `root`. */
+  /** The statements of each run, by the run's label. The first run is `root`, or a `prelude` that restarts as it. */
   readonly runs: Record<string, object[]>;
   /** The duration of a step by `NAME`, of its `RetryAfter` by `NAME defer`, and until its signal by `NAME signal`. */
   readonly ticks: Record<string, number>;
@@ -54,6 +54,19 @@ class Generator {
     this.program = { seed, runs: {}, ticks: {}, values: {}, omitted: [], restarts: this.oneIn(2) };
     this.budget = 4 + this.below(12);
     this.program.runs.root = this.body({ forks: 2, children: 2 }, 2 + this.below(3));
+    if (seed % 4 === 3) this.addConversation();
+  }
+
+  /** Messages repeat, and those that the prelude leaves unread must reach the root. Large results need a base. */
+  private addConversation(): void {
+    const { runs } = this.program;
+    const post = () => this.run({ posts: this.several(1, 4, () => this.pick(['a', 'b', 'c', 'd', 'e'])) });
+    const takes = () => this.several(0, 3, () => this.node('take'));
+    const large = () => this.several(0, 1, () => this.run({ length: this.pick([20_000, 20_000, 200_000]) }));
+    const sleep = this.node('sleep');
+    this.program.ticks[sleep.name] = 1;
+    runs.prelude = [...large(), post(), ...takes(), sleep, post(), ...takes()];
+    runs.root.unshift(...takes(), ...large(), post(), ...takes());
   }
 
   private below(count: number): number {

@@ -7,7 +7,7 @@ import { seededRandom } from '../../src/base/index.ts';
 import { defineTask } from '../../src/client/index.ts';
 import { type Attempt, currentAttempt, interruptible } from './interruptible.ts';
 import { outageError, type PlainExecution } from './plain-function.ts';
-import { ATTEMPTS, CHILD_OUTPUT, handle, INPUT, ROOT_INPUT, show, showError, TICK_MS } from './plain-handler.ts';
+import { ATTEMPTS, CHILD_OUTPUT, firstInputOf, handle, INPUT, show, showError, TICK_MS } from './plain-handler.ts';
 import { VALUES } from './plain-programs.ts';
 
 /** How likely each interruption is at each of its points. All but the last force a replay after every step. */
@@ -55,6 +55,8 @@ export class TaskExecution {
     retries: 0,
     cancellations: 0,
     restarts: 0,
+    messages: 0,
+    bases: 0,
   };
   /** For the report of a difference. */
   readonly log: string[] = [];
@@ -104,7 +106,7 @@ export class TaskExecution {
     this.startWorker(this.root);
     if (Object.keys(this.plain.program.runs).length > 1) this.startWorker(this.child);
     const starter = this.stage.client.task(defineTask(this.root.name, { input: INPUT }));
-    this.runs.set('0 root', await starter.start(ROOT_INPUT, { id: 'root' }));
+    this.runs.set('0 root', await starter.start(firstInputOf(this.plain.program), { id: 'root' }));
   }
 
   /** Does what comes from outside at this tick. */
@@ -147,8 +149,10 @@ export class TaskExecution {
 
   /** Adds the facts that the cluster has stored. */
   async finish(): Promise<void> {
-    for (const [key, run] of this.runs) if (!this.facts.has(`end of ${key}`)) this.noteEnd(key, await run.info());
+    for (const [key, run] of this.runs)
+      if (!key.endsWith('prelude') && !this.facts.has(`end of ${key}`)) this.noteEnd(key, await run.info());
     const glob = [this.root, this.child].map(({ name }) => `/_tasks/${name}/*`);
+    this.counts.bases = (await Array.fromAsync(this.stage.client.read({ glob, tags: ['task-base:'] }))).length;
     const progress = new Map<string, string[]>();
     for await (const event of this.stage.client.read({ glob, types: ['began', 'step', 'wait', 'end'] })) {
       const data = event.json();
@@ -263,6 +267,10 @@ export class TaskExecution {
         return isFirst && !hasSlowStep();
       },
       send: (name, value) => this.runs.get(run).send(name, value),
+      post: (text) => {
+        this.count('messages', text);
+        return this.runs.get(run).send('message', text, { id: text });
+      },
     };
   }
 

@@ -39,11 +39,11 @@ export const VIOLATIONS = [
   {
     law: 'a map settles when all of its children have ended',
     fault: 'a map rejects at its first failure',
-    method: [RunMachine.prototype, 'findIdleEnds'],
-    wrap: (findIdleEnds) =>
+    method: [RunMachine.prototype, 'advanceIdleSteps'],
+    wrap: (advanceIdleSteps) =>
       function () {
         const failing = [...this.steps.in('idle')].find(({ name }) => this.recordOf(name).children?.failure);
-        return failing ? [[failing, this.clusterMs]] : findIdleEnds.call(this);
+        return failing ? [[failing, this.clusterMs]] : advanceIdleSteps.call(this);
       },
     shows: /^end of .* child\d+\n.*succeeded.*\n.*undefined/,
     foundWith: 88,
