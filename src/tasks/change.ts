@@ -6,7 +6,7 @@ import { withMarker } from './extended-form.ts';
 import { MESSAGE_TYPES, type RunName, runNamespace, TASK_LIMITS } from './layout.ts';
 import { jsonBytes, type RunRecord } from './record.ts';
 import { type NewRunEvent, runEvent } from './run-events.ts';
-import { anyRecord, type Basis, type RunFilter, type RunStore } from './store.ts';
+import { anyRecord, type Basis, type LoadedRun, type RunFilter, type RunStore } from './store.ts';
 
 export interface Decision<Result> {
   readonly result: Result;
@@ -47,7 +47,7 @@ export function ownEvents(run: RunName, types: readonly string[]): RunFilter {
  * The new record goes into a `wait` without a delay, which owns the run like any other. A large one gets a new base,
  * because the old one may be about to expire.
  */
-export function reopening({ view, basis }: InspectedRun, record: RunRecord, ...others: NewRunEvent[]): Write {
+export function reopening({ view, basis }: LoadedRun, record: RunRecord, ...others: NewRunEvent[]): Write {
   const conflicts = [anyRecord(view, 'step', 'cancel', 'signal')];
   if (jsonBytes(record) <= TASK_LIMITS.valueBytes)
     return { batches: [[runEvent(view, 'wait', withMarker(record), record.tags), ...others]], conflicts, basis };

@@ -39,7 +39,10 @@ export function retryRun(store: RunStore, run: RunName, mode: RetryMode, reopenI
     if (state !== 'failed' && state !== 'cancelled') throw cannotRetry(run, `it is ${state}`);
     const obstacle = await findObstacle(store, inspected, mode);
     if (obstacle !== undefined) throw cannotRetry(run, obstacle);
-    return { result: undefined, write: reopening(inspected, { ...retriedRecord(inspected, mode), ...(reopenId && { reopenId }) }) };
+    return {
+      result: undefined,
+      write: reopening(inspected, { ...retriedRecord(inspected, mode), ...(reopenId && { reopenId }) }),
+    };
   });
 }
 

@@ -106,7 +106,7 @@ export async function inspectRun(
   let ended: { readonly ownerId: string; readonly outcome: Outcome } | undefined;
   for (;;) {
     const loaded = await loadRun(store, name, dueStart);
-    if (loaded === undefined) return undefined;
+    if (loaded === undefined || loaded.view.record.isGone) return undefined;
     const { view } = loaded;
     const outcome = recordedOutcome(view) ?? (ended?.ownerId === view.ownerId ? ended.outcome : undefined);
     if (outcome !== undefined) return { ...loaded, state: outcome.state, outcome };

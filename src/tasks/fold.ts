@@ -203,10 +203,10 @@ function storedView(name: RunName, events: readonly RunEvent[], at: number): Fol
 /** The steps that a short record adds are in the event that follows it, which is applied later. */
 function basedView(name: RunName, events: readonly RunEvent[], event: RunEvent, short: ShortRecord): Folded {
   const { base, endedSteps, ...fields } = short;
-  const damaged = (): Folded =>
-    viewOf(name, event, { ...fields, ...NO_CONTENT, steps: [], signals: [], isDamaged: true }, 0);
+  const damaged = (isGone?: true): Folded =>
+    viewOf(name, event, { ...fields, ...NO_CONTENT, steps: [], signals: [], isDamaged: true, isGone }, 0);
   const [content, first, length = 0] = readBase(base, events) ?? [];
-  if (content === undefined || first === undefined) return damaged();
+  if (content === undefined || first === undefined) return damaged(event.type === 'end' || undefined);
   const view = viewOf(name, event, { ...fields, ...content }, length);
   Object.assign(view, { base, baseMs: first.timestamp.getTime(), readBytes: length, isExtended: true });
   const steps = events.filter(({ id, type }) => type === 'step' && id > first.id);

@@ -128,6 +128,8 @@ export interface RunRecord extends Attempts {
   readonly readThrough: string;
   /** Set if a part of a large record was erased. The run cannot continue, because it would repeat those steps. */
   readonly isDamaged?: true | undefined;
+  /** Set if a large run has lost its base after its end. Another run's base can keep that end for a while longer. */
+  readonly isGone?: true | undefined;
   /** In a `wait`: the steps that the handler waits for. */
   readonly waitingFor?: readonly string[] | undefined;
   /** What an earlier owner has left open. A worker cancels it before it runs the handler. */

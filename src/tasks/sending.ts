@@ -16,7 +16,7 @@ import {
 import { restartedRecord, signalsToKeep } from './restarts.ts';
 import { foreignData, type NewRunEvent, type RunEvent, runEvent, workerData } from './run-events.ts';
 import { handledSignals, keyOfSignal, knownSignal, type SignalCheck, signalAddress } from './signals.ts';
-import { anyRecord, loadRun, type RunFilter, type RunStore } from './store.ts';
+import { anyRecord, type LoadedRun, loadRun, type RunFilter, type RunStore } from './store.ts';
 
 export interface Sending {
   /** The event that starts the run if it does not exist or has succeeded. The signal must have an id. */
@@ -84,7 +84,8 @@ async function enqueue(
     if (start === undefined) throw runNotFound(name);
     // A run that does not exist gives no basis, so that of a read before another look must do.
     const { basis } = await store.read(repetitions);
-    if ((await loadRun(store, name)) !== undefined) return { result: undefined };
+    const run = await loadRun(store, name);
+    if (run !== undefined) return run.view.record.isGone ? startingAgain(run, signal, start) : { result: undefined };
     return {
       result: true,
       write: { batches: [[start, signalEvent(name, signal, start.tags ?? [])]], conflicts, basis },
@@ -97,17 +98,20 @@ async function enqueue(
     const { events } = await store.read(repetitions);
     const sinceId = record.forgottenThrough ?? record.startId;
     if (events.some((event) => event.id > sinceId && isSame(event, signal))) return { result: true };
-    if (run.state === 'succeeded' && start !== undefined) {
-      const { tags = [] } = start;
-      const ended = { ...record, tags, parent: undefined, readThrough: basis.endId };
-      const again = restartedRecord(ended, startInputOf(start), signalsToKeep(record));
-      return { result: true, write: reopening(run, again, signalEvent(name, signal, tags)) };
-    }
+    if (run.state === 'succeeded' && start !== undefined) return startingAgain(run, signal, start);
     if (run.outcome !== undefined) return { result: false };
     requireRoom(view, signal);
     return { result: true, write: { batches: [[signalEvent(name, signal, record.tags)]], conflicts, basis } };
   });
   return isStored ?? (await enqueue(store, name, signal, start));
+}
+
+function startingAgain(run: LoadedRun, signal: Signal, start: NewRunEvent): Decision<boolean> {
+  const { view, basis } = run;
+  const { tags = [] } = start;
+  const ended = { ...view.record, tags, parent: undefined, readThrough: basis.endId };
+  const again = restartedRecord(ended, startInputOf(start), signalsToKeep(ended));
+  return { result: true, write: reopening(run, again, signalEvent(view, signal, tags)) };
 }
 
 function isSame(event: RunEvent, { name, id }: Signal): boolean {

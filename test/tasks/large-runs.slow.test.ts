@@ -139,3 +139,22 @@ test('repeated starts of a large run that has ended do not hold retention', asyn
   assert.deepEqual([calls, (await task.get('daily').info()).steps.length], [[0], 2]);
   assert.ok(others.length <= 3 && others[0].id > id, `${others.length} events are retained`);
 });
+
+test("a large run has expired once its base has, even if another run's base keeps its end", async () => {
+  await using kit = await taskCluster();
+  await kit.client.setStream({ maxAgeMs: 20 * HOUR });
+  const task = kit.serve('agent', async (hours, step) => {
+    await step.run('large', () => 'x'.repeat(20_000));
+    await step.sleep('rest', hours * HOUR);
+    return hours;
+  });
+  const first = await task.start(2, { id: 'first' });
+  await kit.cluster.advanceTime(HOUR);
+  const second = await task.start(4, { id: 'second' });
+  await kit.cluster.advanceTime(22 * HOUR);
+  assert.equal((await Array.fromAsync(kit.client.read({ glob: '/_tasks/agent/first', types: ['end'] }))).length, 1);
+  await assert.rejects(first.info(), { code: 'NOT_FOUND' });
+  assert.deepEqual([(await second.info()).steps.length, (await task.list()).map(({ id }) => id)], [2, ['second']]);
+  assert.equal(await first.send('any', true, { id: '1', start: { input: 0 } }), true);
+  assert.equal(await task.get('first').result(), 0);
+});
