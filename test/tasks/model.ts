@@ -1,53 +1,24 @@
-/**
- * Random workflows under random faults. The seed selects the workflows and the faults, but not their exact timing.
- * Besides the faults between rounds, any call of a worker can be preceded or followed by the worker's death or pause,
- * by a step of a zombie, or by a signal, a cancellation, a retry or an erasure of its run. A call or its response can
- * also be delayed, while the other workers and the run's zombies continue.
- */
+/** Random workflows under the random faults of model-faults.ts, with signals, cancellations, retries and erasures. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Random, seededRandom } from '../../src/base/index.ts';
 import { defineTask, Permanent, StepFailed } from '../../src/client/index.ts';
-import { ifRemoved } from '../../src/tasks/index.ts';
 import { startTestCluster } from '../support/in-memory.ts';
 import { until } from '../support/until.ts';
-import { type Attempt, currentAttempt, interruptible, withoutTail } from './interruptible.ts';
+import { currentAttempt } from './interruptible.ts';
 import { Families } from './model-families.ts';
+import { ALL, FaultModel } from './model-faults.ts';
 import { History, type StepCall } from './model-history.ts';
 
 const MAX_AGE_MS = 120_000;
 const RUNS_PER_ROUND = 5;
-/** Well below the number of interruptions that fails a run. */
-const FAULTS_PER_JOB = 3;
-/**
- * One in so many points has a pause or a delay. Reads are frequent, and the races are in the few calls with which a job
- * takes a run over, so uniform odds would need hundreds of seeds to reach them.
- */
-const ODDS = {
-  read: { pause: 60, delay: 30 },
-  job: { pause: 30, delay: 1 },
-  began: { pause: 12, delay: 8 },
-  cancelScheduled: { pause: 12, delay: 4 },
-  other: { pause: 12, delay: 12 },
-};
-/** The same for the pause of a job that is about to replace its run's timer. */
-const TAKEOVER_ODDS = 2;
-/** The longest real time for which one call waits for another. A zombie can also wait for something other than a call. */
-const DELAY_MS = 100;
 const SIGNALS = ['a', 'b'];
 const FLOW = defineTask('flow', { backoffMs: 5000 });
 const PART = defineTask('part', { backoffMs: 5000 });
-const ALL = '/_tasks/**/*';
 
 /** The steps of one stage run in parallel. A step exists from the release `since` until the release `until`. */
 type Plan = { readonly label: string; readonly stages: readonly object[][]; readonly throws: boolean };
 
-class Model {
-  readonly counts: Record<string, number> = {};
-  private readonly violations: string[] = [];
-  private readonly random: Random;
-  private readonly cluster;
-  private readonly client;
+class Model extends FaultModel {
   private readonly histories = new Map<string, History>();
   private readonly families = new Families(this.histories, MAX_AGE_MS);
   private readonly calls: (StepCall & { namespace: string })[] = [];
@@ -58,35 +29,8 @@ class Model {
   /** By run, an event id that none of its events may follow. */
   private readonly erased = new Map<string, string>();
   private readonly tagged: { id: string; root: string; type: string }[] = [];
-  private readonly faults = new Map<string, number>();
-  private readonly zombies = new Set<Attempt>();
-  private readonly lastPoints = new WeakMap<Attempt, string>();
-  /** Resolved when any job has finished a call. */
-  private nextCall = Promise.withResolvers<void>();
-  private readonly workers: (() => Promise<unknown>)[] = [];
-  private readonly pending = new Set<Promise<unknown>>();
   private release = 0;
-  private isCalm = false;
   private lastSeenId = '';
-
-  constructor(cluster, seed: number) {
-    this.cluster = cluster;
-    this.client = cluster.client;
-    this.random = seededRandom(seed);
-  }
-
-  private below(count: number): number {
-    return Math.floor(this.random() * count);
-  }
-
-  private pick<Item>(items: readonly Item[]): Item {
-    return items[this.below(items.length)];
-  }
-
-  private count(what: string): number {
-    this.counts[what] = (this.counts[what] ?? 0) + 1;
-    return this.counts[what];
-  }
 
   private plan(label: string, isChild = false): Plan {
     const signals = isChild ? [] : [...SIGNALS];
@@ -143,68 +87,15 @@ class Model {
     return { label, seen };
   }
 
-  private startWorker(): void {
-    const stopping = new AbortController();
-    const attempts = new Set<Attempt>();
-    const client = interruptible(this.cluster.connect(), async (attempt, point) => {
-      attempts.add(attempt);
-      if (point.startsWith('after')) {
-        this.nextCall.resolve();
-        this.nextCall = Promise.withResolvers();
-      }
-      if (stopping.signal.aborted) attempt.pause();
-      else if (!this.isCalm) await this.interfere(attempt, point);
-    });
-    if (this.below(2) === 0) withoutTail(client);
+  protected work(client, options): Promise<unknown> {
     const { release } = this;
-    const options = { signal: stopping.signal, stopTimeoutMs: 1, onFailure: () => undefined };
     const handler = (plan, step) => this.handle(release, plan, step);
-    const working = Promise.all([FLOW, PART].map((task) => client.task(task).work(handler, options)));
-    this.workers.push(() => {
-      stopping.abort();
-      for (const attempt of attempts) if (!this.zombies.has(attempt)) attempt.pause();
-      return working;
-    });
+    return Promise.all([FLOW, PART].map((task) => client.task(task).work(handler, options)));
   }
 
-  private async interfere(attempt: Attempt, point: string): Promise<void> {
-    if (attempt.isZombie) return;
-    const [, call] = point.split(' ');
-    const odds = ODDS[call] ?? ODDS.other;
-    const isWrite = call !== 'read' && call !== 'job';
-    // Only a message asks for the state of the timer, and it then claims the run.
-    const isTakeover = point === 'before began' && this.lastPoints.get(attempt) === 'after job';
-    this.lastPoints.set(attempt, point);
-    if (this.below(odds.delay) === 0) await this.delay(attempt);
-    else if (this.below(isWrite ? 3 : 8) === 0) await this.resumeZombies(attempt, 1);
-    const root = this.roots.get(attempt.namespace);
-    if (root !== undefined && isWrite && this.below(20) === 0) await this.operate(root);
-    const faults = this.faults.get(attempt.jobId) ?? 0;
-    if (faults >= FAULTS_PER_JOB || this.below(isTakeover ? TAKEOVER_ODDS : odds.pause) > 0) return;
-    this.faults.set(attempt.jobId, faults + 1);
-    attempt.pause();
-    if (this.below(3) === 0) this.count('killed jobs');
-    else this.zombies.add(attempt);
-  }
-
-  /** Holds a job back, which keeps its lease, until the others have made a few calls. */
-  private async delay(attempt: Attempt): Promise<void> {
-    this.count('delays');
-    const calls = 1 + this.below(4);
-    if (await this.resumeZombies(attempt, calls)) return;
-    const late = sleep(this.below(DELAY_MS));
-    for (let left = calls; left > 0; left--) await Promise.race([this.nextCall.promise, late]);
-  }
-
-  /** Waits until each zombie of the job's run has made this number of calls. Returns whether there was any. */
-  private async resumeZombies({ namespace }: Attempt, calls: number): Promise<boolean> {
-    const zombies = [...this.zombies].filter((zombie) => zombie.namespace === namespace);
-    for (const zombie of zombies) this.zombies.delete(zombie);
-    for (const zombie of zombies) {
-      this.count('zombies');
-      for (let left = calls; left > 0; left--) await Promise.race([zombie.resume(), sleep(DELAY_MS)]);
-    }
-    return zombies.length > 0;
+  protected async operateOn(namespace: string): Promise<void> {
+    const root = this.roots.get(namespace);
+    if (root !== undefined) await this.operate(root);
   }
 
   private operate(id: string): Promise<void> {
@@ -215,14 +106,7 @@ class Model {
     const retry = () => run.retry({ restart }).then(() => this.count('retries'));
     const both = () => cancel().then(retry);
     const operation = this.pick([send, send, send, send, send, cancel, retry, retry, both, () => this.erase(id)]);
-    const done = operation()
-      .catch((error) => {
-        if (!['NOT_FOUND', 'CONDITION_FAILED'].includes(error.code) && !error.uncertain && !error.retryable)
-          this.violations.push(`an operation on ${id} threw ${error.stack}`);
-      })
-      .finally(() => this.pending.delete(done));
-    this.pending.add(done);
-    return done;
+    return this.perform(id, operation);
   }
 
   private async send(id: string, name: string): Promise<void> {
@@ -230,19 +114,10 @@ class Model {
     if (await this.client.task(FLOW).get(id).send(name, value)) this.accepted.push({ id, value });
   }
 
-  /** Only an erasure that a fault has interrupted is repeated. */
   private async erase(id: string): Promise<void> {
     if (this.erased.has(id)) return;
     this.erased.set(id, 'unfinished');
-    for (let isErased = false; !isErased;) {
-      const erasure = await this.client.erase({ tags: [`run:${id}`] }).catch((error) => {
-        if (!error.uncertain && !error.retryable) throw error;
-      });
-      isErased = erasure !== undefined;
-    }
-    this.count('erasures');
-    const left = () => Array.fromAsync(this.client.read({ glob: ALL, tags: [`run:${id}`] })).catch(ifRemoved(left));
-    for (const { type } of await left()) this.violations.push(`${type} has outlasted the erasure of ${id}`);
+    await this.eraseRun(id);
     this.erased.set(id, (await this.client.produce({ namespace: '/marks' })).id);
   }
 
@@ -305,9 +180,7 @@ class Model {
 
   /** Ends the faults, and gives every run the signals and the time that it needs. */
   private async finish(): Promise<void> {
-    this.isCalm = true;
-    while (this.pending.size > 0) await Promise.all(this.pending);
-    for (const zombie of this.zombies) void zombie.resume();
+    await this.endFaults();
     for (const id of this.ids)
       for (const name of SIGNALS) await this.send(id, name).catch((error) => assert.equal(error.code, 'NOT_FOUND'));
     for (let left = 20; left > 0 && !(await this.isIdle()); left--) await this.cluster.advanceTime(MAX_AGE_MS);
@@ -379,6 +252,5 @@ export async function runModel(seed: number, rounds = 6): Promise<string> {
   await using cluster = await startTestCluster({ nodes: 3 });
   const model = new Model(cluster, seed);
   await model.run(rounds);
-  const counts = Object.entries(model.counts).filter(([what]) => !what.startsWith('calls of'));
-  return counts.map(([what, count]) => `${count} ${what}`).join(', ');
+  return model.summary();
 }
