@@ -1,4 +1,4 @@
-/** A worker of 0.9.0 must throw on a record that it would misread, and the clients of 0.9.0 must still read it. */
+/** A worker of 0.9.0 must throw on a record that it would misread, and its clients must read one without a base. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DEADLINE_MS, until } from '../../support/until.ts';
@@ -27,15 +27,18 @@ async function advanceToGo(releases, run, handler): Promise<void> {
   assert.equal(await releases.old.task('flow').get('run').send('go', true), true);
 }
 
-/** The run must have a job for a worker. */
-async function assertLeftToNewWorker(releases, handler, output): Promise<void> {
-  const written = { glob: '/_tasks/flow/run', types: ['began', 'step', 'wait', 'end'] };
+/** The run must have a job for a worker. Returns what the old worker has thrown. */
+async function refusalOfOldWorker(releases): Promise<string> {
+  const written = { glob: '/_tasks/flow/run', types: ['began', 'step', 'base', 'wait', 'end'] };
   const writes = async () => await Array.fromAsync(releases.new.client.read(written), ({ id }) => id);
   const before = await writes();
   const error = await releases.old.takeTurn(() => assert.fail('the old worker has called the handler'));
-  assert.equal(String(error), 'TypeError: Cannot convert object to primitive value');
   assert.deepEqual(await writes(), before);
+  return String(error);
+}
 
+async function assertLeftToNewWorker(releases, handler, output): Promise<void> {
+  assert.equal(await refusalOfOldWorker(releases), 'TypeError: Cannot convert object to primitive value');
   const task = releases.old.task('flow');
   const { state, steps } = await task.get('run').info();
   const expected = await releases.new.task('flow').get('run').info();
@@ -185,3 +188,42 @@ test(
     await assertLeftToNewWorker(releases, handler, 'all');
   }),
 );
+
+for (const when of ['taken', 'unread'])
+  test(
+    `an old worker leaves a run whose record has signals with ids that are ${when}`,
+    withBothReleases(async (releases) => {
+      const handler = async (_, step) => {
+        const both = async () => [await step.waitFor('message'), await step.waitFor('message')];
+        const early = when === 'taken' ? await both() : undefined;
+        await step.waitFor('go');
+        return early ?? (await both());
+      };
+      const run = await start(releases);
+      for (const id of ['a', 'b']) assert.equal(await run.send('message', id, { id }), true);
+      await advanceToGo(releases, run, handler);
+      await assertLeftToNewWorker(releases, handler, ['a', 'b']);
+    }),
+  );
+
+for (const job of ['signal', 'timer'])
+  test(
+    `an old worker leaves the ${job} of a run that has a base`,
+    withBothReleases(async (releases) => {
+      const text = 'x'.repeat(20_000);
+      let calls = 0;
+      const handler = async (_, step) => {
+        const loaded = await step.run('load', () => ({ call: ++calls, text }));
+        await (job === 'signal' ? step.waitFor('go') : step.sleep('pause', 1000));
+        return loaded;
+      };
+      const run = await start(releases);
+      await releases.new.takeTurn(handler);
+      const bases = await Array.fromAsync(releases.new.client.read({ glob: '/_tasks/flow/run', types: ['base'] }));
+      assert.equal(bases.length, 1);
+      if (job === 'signal') assert.equal(await run.send('go', true), true);
+      assert.match(await refusalOfOldWorker(releases), /^TypeError: /);
+      releases.new.work('flow', handler);
+      assert.deepEqual(await run.result(WAIT), { call: 1, text });
+    }),
+  );
