@@ -267,7 +267,8 @@ has started after the failure, it may have undone them, so you must then pass
   command.option('--restart', 'repeat all steps under new idempotency keys');
   command.option('--no-restart', 'keep the results, even if a step has started after the failure');
   return runCommand(command, withClient, (settings) => async (run) => {
-    const { restart } = command.opts<{ restart?: boolean }>();
+    // The two flags share one value.
+    const restart = settings.isGiven('no-restart') ? settings.flag('restart') : undefined;
     await run.retry({ restart });
     await printResult(settings.flag('json') ? { id: run.id, restart: restart === true } : `Retrying run ${run.id}\n`);
   });

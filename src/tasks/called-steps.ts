@@ -56,6 +56,11 @@ export class CalledSteps {
     return this.in('new').size + this.in('ended').size > 0 ? this.uncalled.values().next().value : undefined;
   }
 
+  /** Whether the handler has yet to call a recorded step, or to get its outcome. */
+  get isBehindRecord(): boolean {
+    return this.uncalled.size + this.in('ended').size > 0;
+  }
+
   /** Takes the steps that the handler has not called so far for removed. */
   forgetUncalled(): void {
     this.uncalled.clear();

@@ -60,12 +60,13 @@ async function findObstacle(store: RunStore, run: InspectedRun, mode: RetryMode)
   if (isDamaged) return 'a part of its record was erased; start a new run';
   if (outcome?.isTruncated) return 'its record was too large to keep; start a new run';
   if (mode === 'restart') return undefined;
-  const cause = causeOf(run);
+  const cause = causeOf(run, mode);
   const later = steps[cause?.stepsAtFailure ?? steps.length];
   if (mode === 'retry' && later !== undefined)
     return (
       `step "${later.name}" started after "${cause?.name}" had failed, and may have undone earlier steps; ` +
-      'retry with restart: true (--restart) to repeat all steps, or with restart: false (--no-restart) to keep them'
+      'if it has not, retry with restart: false (--no-restart); ' +
+      'restart: true (--restart) repeats all steps and children under new idempotency keys'
     );
   const children = reopenedSteps(run, mode).flatMap(({ children: each }) =>
     each?.reopen === undefined ? [] : childrenNamed(each, unfinishedIndexes(each)),
@@ -87,11 +88,19 @@ async function findObstacleOfChild(store: RunStore, name: RunName, mode: RetryMo
   return obstacle && `in its child, ${describeName(name)}, ${obstacle}`;
 }
 
-/** The step whose failure has ended the run, if any. */
-function causeOf({ view, outcome }: InspectedRun): StepRecord | undefined {
-  const failed = view.record.steps.filter(({ stepsAtFailure }) => stepsAtFailure !== undefined);
-  const named = failed.find(({ name }) => name === outcome?.error?.step);
-  return named ?? (view.record.outcome?.state === 'failed' ? failed.at(-1) : undefined);
+/**
+ * The step whose failure has ended the run, if any. If the error names none, it may be the last one that has failed.
+ * But if other steps have followed that, the handler may also have recovered from it, so `continue` does not repeat it.
+ */
+function causeOf({ view, outcome }: InspectedRun, mode: RetryMode): StepRecord | undefined {
+  const { steps } = view.record;
+  const failed = steps.filter(({ stepsAtFailure }) => stepsAtFailure !== undefined);
+  let error = outcome?.error;
+  while (error !== undefined && error.step === undefined) error = error.cause;
+  const named = failed.find(({ name }) => name === error?.step);
+  if (named !== undefined || view.record.outcome?.state !== 'failed' || outcome?.isFault) return named;
+  const last = failed.at(-1);
+  return mode === 'continue' && last?.stepsAtFailure !== steps.length ? undefined : last;
 }
 
 /**
@@ -100,7 +109,7 @@ function causeOf({ view, outcome }: InspectedRun): StepRecord | undefined {
  */
 function reopenedSteps(run: InspectedRun, mode: 'retry' | 'continue'): StepRecord[] {
   const { steps } = run.view.record;
-  const since = causeOf(run)?.stepsAtFailure ?? steps.length;
+  const since = causeOf(run, mode)?.stepsAtFailure ?? steps.length;
   return steps.map((step) => {
     if (hasEnded(step) && (step.stepsAtFailure ?? 0) < since) return step;
     const { name, kind, signal, refused, startedMs, wakeMs, children } = step;

@@ -20,7 +20,17 @@
 import { type Base, NO_CONTENT, readBase, type ShortRecord } from './base.ts';
 import { childId } from './children.ts';
 import { isExtended, withoutMarker } from './extended-form.ts';
-import { DELAY_KEY, isDueCopy, originalId, parentOf, type RunName, TASK_LIMITS, VALIDATED_KEY } from './layout.ts';
+import {
+  DELAY_KEY,
+  isDueCopy,
+  isOwnTag,
+  originalId,
+  parentOf,
+  queueTags,
+  type RunName,
+  TASK_LIMITS,
+  VALIDATED_KEY,
+} from './layout.ts';
 import {
   type Began,
   type ChildReport,
@@ -258,7 +268,7 @@ function applyClaim(view: Folded, { job, attempt }: Began, atMs: number): void {
   if (attempt !== undefined) view.fruitlessAttempts.add(attempt);
 }
 
-function applyChanges(view: Folded, { steps, progress, reports }: StepChanges): void {
+function applyChanges(view: Folded, { steps, progress }: StepChanges): void {
   const { record } = view;
   const { byName, byKey } = positionsIn(view);
   for (const step of steps) {
@@ -269,7 +279,6 @@ function applyChanges(view: Folded, { steps, progress, reports }: StepChanges): 
     record.steps[at] = step;
   }
   if (progress !== undefined) record.progress = progress[0];
-  if (reports !== undefined) record.reports = reports;
 }
 
 function positionsIn(view: Folded): NonNullable<Folded['positions']> {
@@ -331,15 +340,19 @@ function applySignal(view: Folded, event: RunEvent): void {
   const { value: data, length = 0 } = foreignData(event) ?? {};
   const { name, value, deadlineMs: seenMs, id, types, accepted, isValidated, start } = (data ?? {}) as Partial<Signal>;
   if (typeof name !== 'string' || (id !== undefined && (typeof id !== 'string' || id === ''))) return;
+  if (view.record.outcome?.state === 'succeeded' && event.id > view.record.readThrough) return;
   const atMs = event.timestamp.getTime();
   const first = signalKeyed(view, name, id);
   const step = stepNamed(view, name);
   const wait = id === undefined && step?.kind === 'waitFor' ? step : undefined;
   const deadlineMs = seenMs === undefined ? wait?.wakeMs : seenMs;
   if (id === undefined && typeof deadlineMs === 'number' && atMs >= deadlineMs) return;
-  const isAnswered = first?.isValidated || first?.atMs === atMs || (wait && hasEnded(wait) && wait.value !== event.id);
-  if (first !== undefined && (id !== undefined || (isAnswered && wait?.value !== event.id))) return;
-  const marks = { types, accepted, id, spareId: first && event.id, isValidated, start };
+  // After a cancellation, a record can have signals that are read again.
+  if (first !== undefined && (id !== undefined || first.atMs === atMs || signalKeyed(view, name, event.id))) return;
+  const tags = [...event.tags.filter(isOwnTag), ...queueTags(event.tags)];
+  // A final output would reach the handler without passing its schema.
+  const annotations = { types, accepted: accepted?.isFinal ? undefined : accepted };
+  const marks = { ...annotations, id, spareId: first && event.id, isValidated, start: start && { ...start, tags } };
   view.readBytes += length;
   if (view.defect !== undefined || !hasRoom(view, length)) view.defect ??= runTooLarge(`the signal "${name}"`);
   else {

@@ -13,8 +13,8 @@ export class HandlerPath {
   private lastWork: string | undefined;
   /** See `RunRecord.reports`. */
   reports = 0;
-  /** How many of those an earlier call of the handler has stored. It is 0 once anything new has happened. */
-  private storedReports: number;
+  /** How many of those preceded the last wait. Undefined once anything new has happened. */
+  private storedReports: number | undefined;
   private readonly lastRecordedOrder: number;
 
   constructor({ threwAfter, reports = 0 }: RunRecord, lastRecordedOrder: number) {
@@ -24,8 +24,13 @@ export class HandlerPath {
   }
 
   /** Counts a call of `progress()` outside the steps, and returns whether its value has been stored before. */
-  repeatsProgress(): boolean {
-    return ++this.reports <= this.storedReports;
+  repeatsProgress(steps: CalledSteps): boolean {
+    this.reports++;
+    return this.storedReports !== undefined && (this.reports <= this.storedReports || steps.isBehindRecord);
+  }
+
+  caughtUp(): void {
+    this.storedReports = undefined;
   }
 
   called({ name, request }: CalledStep): void {
@@ -37,7 +42,7 @@ export class HandlerPath {
   resolved({ name, kind, error, order = 0 }: StepRecord): void {
     this.unraced = undefined;
     this.hasResolved = true;
-    if (order > this.lastRecordedOrder) this.storedReports = 0;
+    if (order > this.lastRecordedOrder) this.caughtUp();
     if (error === undefined && kind !== 'sleep' && kind !== 'waitFor') this.lastWork = name;
   }
 

@@ -47,7 +47,7 @@ import {
   valueTooLarge,
 } from './record.ts';
 import { restartedRecord, restartForSignal, signalsToKeep } from './restarts.ts';
-import { keyOfSignal, nextSignal } from './signals.ts';
+import { type Choice, keyOfSignal, nextSignal } from './signals.ts';
 import { firstRecordOf, recordAfter } from './step-records.ts';
 import { type Sized, UnsavedChanges } from './unsaved-changes.ts';
 
@@ -75,8 +75,8 @@ const MISSING_STEP_MS = { min: 1000, max: 5000 };
 const CHILD_CHECK_MS = 60_000;
 /** A run that is blocked by another run or by this release pauses for a tenth of its wait so far, and at least this. */
 const BLOCKED_PAUSE_MS = 1000;
-/** How long a deployment may take before a run fails whose input only its starter's release accepts. */
-const REFUSED_INPUT_MS = 60 * 60 * 1000;
+/** How long an input or a signal that only its sender's release accepts waits for a worker of that release. */
+const DEPLOYMENT_MS = 60 * 60 * 1000;
 
 const UNSTORED_PROGRESS = 'progress: it is reported faster than it can be stored; await the calls';
 
@@ -140,7 +140,7 @@ export class RunMachine {
 
   /** Returns false if the value will not be stored. A replay would otherwise take the progress back. */
   progress(value: unknown, isInStep: boolean): boolean {
-    if (!isInStep && (!this.isReplaying || this.path.repeatsProgress())) return false;
+    if (!isInStep && (!this.isReplaying || this.path.repeatsProgress(this.steps))) return false;
     const bytes = jsonBytes(value);
     if (bytes > TASK_LIMITS.valueBytes) this.fault(valueTooLarge('the progress'));
     else if (this.unsaved.bytes > TASK_LIMITS.recordBytes) this.fault(mistake(UNSTORED_PROGRESS));
@@ -347,15 +347,19 @@ export class RunMachine {
   /** If the starter's schema has accepted the input, the two have different releases, and another worker may fit. */
   private refuseInput(error: RunError, isValidated: boolean): void {
     const { refusedMs = this.clusterMs } = this.view.record;
-    if (isValidated && this.clusterMs - refusedMs < REFUSED_INPUT_MS) {
-      this.unsaved.change({ refusedMs, errors: [{ ...error, atMs: this.clusterMs }] });
+    if (isValidated && this.clusterMs - refusedMs < DEPLOYMENT_MS) {
+      const message = `${error.message}; the run waits up to an hour for a worker whose schema accepts it`;
+      this.unsaved.change({ refusedMs, errors: [{ name: 'InputRefused', message, atMs: this.clusterMs }] });
       this.pauseBlocked(refusedMs);
     } else this.fault(error);
   }
 
   private pauseBlocked(sinceMs: number): void {
-    const pauseMs = Math.max(BLOCKED_PAUSE_MS, Math.round((this.clusterMs - sinceMs) / 10));
-    this.phase = { kind: 'pausing', untilMs: this.clusterMs + pauseMs };
+    this.phase = { kind: 'pausing', untilMs: this.retryTime(sinceMs) };
+  }
+
+  private retryTime(blockedSinceMs: number): number {
+    return this.clusterMs + Math.max(BLOCKED_PAUSE_MS, Math.round((this.clusterMs - blockedSinceMs) / 10));
   }
 
   /**
@@ -455,9 +459,11 @@ export class RunMachine {
     const ends: Ended[] = [];
     let untilMs = Number.POSITIVE_INFINITY;
     for (const step of this.steps.in('idle')) {
-      const { kind, children, wakeMs = Number.POSITIVE_INFINITY } = this.recordOf(step.name);
-      const signalMs = kind === 'waitFor' ? this.chooseSignal(step) : undefined;
-      if (signalMs !== undefined) ends.push([step, signalMs]);
+      const { kind, children, startedMs, wakeMs = Number.POSITIVE_INFINITY } = this.recordOf(step.name);
+      const { signal, isDisputed } = kind === 'waitFor' ? this.chooseSignal(step) : {};
+      if (signal !== undefined && isDisputed)
+        untilMs = Math.min(untilMs, this.retryTime(Math.max(signal.atMs, startedMs)));
+      else if (signal !== undefined) ends.push([step, signal.atMs]);
       else if (children !== undefined && openIndexes(children).length === 0)
         ends.push([step, children.reportedMs ?? clusterMs]);
       else if (wakeMs > clusterMs) untilMs = Math.min(untilMs, wakeMs);
@@ -468,15 +474,13 @@ export class RunMachine {
     return ends;
   }
 
-  /**
-   * Notes which signal a wait takes and which it refuses as invalid. Returns the time of the first, if there is one.
-   */
-  private chooseSignal(step: CalledStep): number | undefined {
+  /** Notes which signal a wait takes, and which it refuses as invalid. */
+  private chooseSignal(step: CalledStep): Partial<Choice> {
     const wait = this.recordOf(step.name);
-    const [signal, changed] = nextSignal(this.view.record, wait, this.terms.checkSignal);
-    if (changed !== wait) this.unsaved.keepStep(...sized(changed));
-    step.signalKey = signal && keyOfSignal(signal);
-    return signal?.atMs;
+    const choice = nextSignal(this.view.record, wait, this.terms.checkSignal, this.clusterMs - DEPLOYMENT_MS);
+    if (choice.wait !== wait) this.unsaved.keepStep(...sized(choice.wait));
+    step.signalKey = choice.signal && keyOfSignal(choice.signal);
+    return choice;
   }
 
   /**
@@ -513,6 +517,7 @@ export class RunMachine {
   private call(): Action | undefined {
     const ready = [...this.steps.in('ready')];
     if (ready.length === 0 || this.isStopping || !this.isReplaying) return undefined;
+    this.path.caughtUp();
     for (const step of ready) {
       step.sinceMs = this.nowMs;
       this.steps.move(step, 'running');
@@ -585,7 +590,7 @@ export class RunMachine {
       untilMs = Math.min(untilMs, this.clusterMs + Math.max(CHILD_CHECK_MS, waitedMs));
     }
     const waitingFor = idle.filter(({ isAwaited }) => isAwaited).map(({ name }) => name);
-    return this.waitUntil(untilMs, { waitingFor }, watched);
+    return this.waitUntil(untilMs, { waitingFor, reports: this.path.reports || undefined }, watched);
   }
 
   private waitUntil(untilMs: number, changes: Partial<RunRecord>, watched: readonly string[]): Wait {
@@ -611,7 +616,8 @@ export class RunMachine {
       return this.unsaved.needsOwnWrite ? this.store([]) : this.idle();
     const delayMs = backoffOf(record, failure, policy, random());
     this.unsaved.change(withFailure(record, failure, this.clusterMs));
-    if (delayMs === undefined) this.phase = { kind: 'ending', outcome: { state: 'failed', error: failure.error } };
+    const outcome = { state: 'failed', error: failure.error, isFault: failure.kind === 'fault' || undefined } as const;
+    if (delayMs === undefined) this.phase = { kind: 'ending', outcome };
     else this.phase = { kind: 'pausing', untilMs: this.clusterMs + delayMs };
     return undefined;
   }

@@ -117,7 +117,9 @@ export interface RunRecord extends Attempts {
   /** The handler does not run before this time: the end of a delay or of its backoff. */
   readonly notBeforeMs?: number | undefined;
   readonly progress?: unknown;
-  /** The handler's calls of `progress()` outside its steps. A replay makes them again, and must store none. */
+  /**
+   * The calls of `progress()` outside the steps, up to the last wait. A replay makes them again, and must store none.
+   */
   readonly reports?: number | undefined;
   /** In the order in which they started. */
   readonly steps: readonly StepRecord[];
@@ -147,6 +149,8 @@ export interface Outcome extends Annotations {
   readonly state: EndState;
   readonly output?: unknown;
   readonly error?: RunError | undefined;
+  /** The run has failed although its handler has thrown nothing, so no step's failure is the cause. */
+  readonly isFault?: true | undefined;
 }
 
 /** The data of a `began` event. It needs no record if its job already keeps one. */
@@ -168,8 +172,8 @@ export interface SignalMarks extends Annotations {
   readonly spareId?: string | undefined;
   /** Whether the sender has applied a schema to the value. */
   readonly isValidated?: true | undefined;
-  /** If the handler returns without taking the signal, the run starts again with this. */
-  readonly start?: StartInput | undefined;
+  /** If the handler returns without taking the signal, the run starts again with this, and with its event's tags. */
+  readonly start?: (StartInput & { readonly tags?: readonly string[] | undefined }) | undefined;
 }
 
 /** The data of a `signal` event. */
@@ -198,7 +202,6 @@ export interface StepChanges {
   readonly progress?: Progress | undefined;
   /** The values that were reported before `progress`, and share its write. */
   readonly earlier?: readonly Progress[] | undefined;
-  readonly reports?: number | undefined;
 }
 
 export function hasEnded({ order }: StepRecord): boolean {

@@ -34,5 +34,8 @@ export function restartForSignal(record: RunRecord): RunRecord | undefined {
   const signals = signalsToKeep(record);
   const at = signals.findIndex(([, , , marks]) => marks?.start !== undefined);
   const [name = '', atMs = 0, value, { start, ...marks } = {}] = signals[at] ?? [];
-  return start && restartedRecord(record, start, signals.with(at, [name, atMs, value, marks]));
+  return (
+    start &&
+    restartedRecord({ ...record, tags: start.tags ?? record.tags }, start, signals.with(at, [name, atMs, value, marks]))
+  );
 }

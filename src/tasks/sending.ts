@@ -3,7 +3,7 @@ import { FlotillaError, invalidArgument } from '../base/index.ts';
 import { changeRun, type Decision, ownEvents, reopening } from './change.ts';
 import { runNotFound } from './describe.ts';
 import { hasRoom, type RunView, stepNamed } from './fold.ts';
-import { type RunName, runNamespace, TAGS, TASK_LIMITS, VALIDATED_KEY } from './layout.ts';
+import { checkTagCount, isOwnTag, type RunName, runNamespace, TAGS, TASK_LIMITS, VALIDATED_KEY } from './layout.ts';
 import {
   hasEnded,
   jsonBytes,
@@ -83,9 +83,13 @@ async function enqueue(
   const starting = async (): Promise<Decision<boolean | undefined>> => {
     if (start === undefined) throw runNotFound(name);
     // A run that does not exist gives no basis, so that of a read before another look must do.
-    const { basis } = await store.read(repetitions);
+    const { events, basis } = await store.read(repetitions);
     const run = await loadRun(store, name);
-    if (run !== undefined) return run.view.record.isGone ? startingAgain(run, signal, start) : { result: undefined };
+    if (run?.view.record.isGone)
+      return events.some((event) => isSame(event, signal))
+        ? { result: true }
+        : startingAgain({ ...run, basis }, signal, start);
+    if (run !== undefined) return { result: undefined };
     return {
       result: true,
       write: { batches: [[start, signalEvent(name, signal, start.tags ?? [])]], conflicts, basis },
@@ -97,21 +101,36 @@ async function enqueue(
     const { record } = view;
     const { events } = await store.read(repetitions);
     const sinceId = record.forgottenThrough ?? record.startId;
-    if (events.some((event) => event.id > sinceId && isSame(event, signal))) return { result: true };
+    const counts = ({ id }: RunEvent): boolean => id > sinceId && (run.state !== 'succeeded' || id < view.recordId);
+    if (events.some((event) => counts(event) && isSame(event, signal))) return { result: true };
     if (run.state === 'succeeded' && start !== undefined) return startingAgain(run, signal, start);
     if (run.outcome !== undefined) return { result: false };
     requireRoom(view, signal);
-    return { result: true, write: { batches: [[signalEvent(name, signal, record.tags)]], conflicts, basis } };
+    return {
+      result: true,
+      write: {
+        batches: [[signalEvent(name, signal, start ? tagsWith(start, record.tags) : record.tags)]],
+        conflicts,
+        basis,
+      },
+    };
   });
   return isStored ?? (await enqueue(store, name, signal, start));
 }
 
 function startingAgain(run: LoadedRun, signal: Signal, start: NewRunEvent): Decision<boolean> {
   const { view, basis } = run;
-  const { tags = [] } = start;
+  const tags = tagsWith(start, signalsToKeep(view.record).length > 0 ? view.record.tags : []);
   const ended = { ...view.record, tags, parent: undefined, readThrough: basis.endId };
   const again = restartedRecord(ended, startInputOf(start), signalsToKeep(ended));
   return { result: true, write: reopening(run, again, signalEvent(view, signal, tags)) };
+}
+
+/** An erasure by a tag of either start must cover what the run takes from one to the other. */
+function tagsWith({ tags = [] }: NewRunEvent, earlier: readonly string[]): string[] {
+  const all = [...new Set([...earlier.filter(isOwnTag), ...tags])];
+  checkTagCount(all, 'start.tags');
+  return all;
 }
 
 function isSame(event: RunEvent, { name, id }: Signal): boolean {
@@ -160,7 +179,7 @@ function hasFirstSignal({ record }: RunView, name: string, check: SignalCheck | 
   return record.signals.map(knownSignal).some((signal) => {
     if (signal.name !== name || signal.id !== undefined) return false;
     const reason = handled.get(signalAddress(name, keyOfSignal(signal)));
-    return signal.isValidated || (reason ?? check?.(signal)) === undefined;
+    return (reason ?? (signal.isValidated ? undefined : check?.(signal))) === undefined;
   });
 }
 

@@ -47,25 +47,29 @@ export function unreadSignals({ steps, signals }: RunRecord): RunRecord['signals
   return signals.filter(([name, , , marks = {}]) => !handled.has(signalAddress(name, keyOfSignal(marks))));
 }
 
-/** Returns the signal that an open wait takes, if any, and the wait with the invalid ones that precede it. */
-export function nextSignal(
-  run: RunRecord,
-  wait: StepRecord,
-  check: SignalCheck,
-): [KnownSignal | undefined, StepRecord] {
+export interface Choice {
+  /** The wait, with the invalid signals that precede the chosen one. */
+  readonly wait: StepRecord;
+  readonly signal?: KnownSignal;
+  /** The sender's schema has accepted the signal and this worker's does not, so it is left to another worker. */
+  readonly isDisputed?: boolean;
+}
+
+/** Finds the next signal of an open wait. One that has been disputed since `givenUpMs` counts as invalid. */
+export function nextSignal(run: RunRecord, wait: StepRecord, check: SignalCheck, givenUpMs: number): Choice {
   const { startedMs, wakeMs = Number.POSITIVE_INFINITY } = wait;
   const refused = new Map(wait.refused);
-  const taken = unreadSignals(run)
-    .values()
-    .map(knownSignal)
-    .find((signal) => {
-      if (signal.name !== signalNameOf(wait) || refused.has(keyOfSignal(signal))) return false;
-      // A late one is left for the next wait. Without an id, the fold has dropped it.
-      const isInTime = signal.atMs < wakeMs || wakeMs === startedMs;
-      if (signal.id === undefined ? wait.signal !== undefined : !isInTime) return false;
-      const reason = signal.isValidated ? undefined : check(signal);
-      if (reason !== undefined) refused.set(keyOfSignal(signal), reason);
-      return reason === undefined;
-    });
-  return [taken, refused.size === (wait.refused?.length ?? 0) ? wait : { ...wait, refused: [...refused] }];
+  const changed = (): StepRecord =>
+    refused.size > (wait.refused?.length ?? 0) ? { ...wait, refused: [...refused] } : wait;
+  for (const signal of unreadSignals(run).values().map(knownSignal)) {
+    if (signal.name !== signalNameOf(wait) || refused.has(keyOfSignal(signal))) continue;
+    // A late one is left for the next wait. Without an id, the fold has dropped it.
+    const isInTime = signal.atMs < wakeMs || wakeMs === startedMs;
+    if (signal.id === undefined ? wait.signal !== undefined : !isInTime) continue;
+    const reason = check(signal);
+    if (reason === undefined || (signal.isValidated && Math.max(signal.atMs, startedMs) > givenUpMs))
+      return { wait: changed(), signal, isDisputed: reason !== undefined };
+    refused.set(keyOfSignal(signal), reason);
+  }
+  return { wait: changed() };
 }

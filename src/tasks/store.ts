@@ -67,9 +67,27 @@ export function loadRun(store: RunStore, name: RunName, dueStart?: RunEvent): Pr
   return readRun(store, name, dueStart).catch(ifRemoved(() => loadRun(store, name)));
 }
 
-async function readRun(store: RunStore, name: RunName, dueStart: RunEvent | undefined): Promise<LoadedRun | undefined> {
+/**
+ * Like {@link loadRun}, for the job of a signal. Returns undefined at once if another job has the run or has read the
+ * signal, because a backlog of signals would otherwise load a long run once for each.
+ */
+export function loadRunToWake(store: RunStore, name: RunName, signalId: string): Promise<LoadedRun | undefined> {
+  const isSettled = (event: RunEvent): boolean =>
+    event.type === 'began'
+      ? (workerData<Began>(event, 'job')?.job ?? signalId) !== signalId
+      : (workerData<ShortRecord>(event, 'readThrough')?.readThrough ?? '') >= signalId;
+  return readRun(store, name, undefined, isSettled).catch(ifRemoved(() => loadRun(store, name)));
+}
+
+async function readRun(
+  store: RunStore,
+  name: RunName,
+  dueStart: RunEvent | undefined,
+  isEnough?: (newest: RunEvent) => boolean,
+): Promise<LoadedRun | undefined> {
   const glob = withDueCopies([runNamespace(name)]);
   const [newest] = (await store.read({ glob, types: RECORD_TYPES, backwards: true, limit: 1 })).events;
+  if (newest !== undefined && isEnough?.(newest)) return undefined;
   const startAt = newest && oldestNeeded(newest);
   // If retention has passed that position, everything that is left is newer.
   const { events, basis } = await store.read({ glob, startAt }).catch(ifRemoved(() => store.read({ glob })));

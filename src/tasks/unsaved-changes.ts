@@ -17,7 +17,7 @@ export class UnsavedChanges {
   /** The size of the started steps and of the progress. */
   bytes = 0;
   private readonly view: RunView;
-  private readonly path: Pick<HandlerPath, 'threwAfter' | 'reports'>;
+  private readonly path: Pick<HandlerPath, 'threwAfter'>;
   /** The steps that have started. */
   private readonly steps = new Map<string, Sized<StepRecord>>();
   /** Oldest first. Only a `step` event stores these, because a follower reads no other. */
@@ -25,7 +25,7 @@ export class UnsavedChanges {
   /** Only a whole record stores these. After a crash, the next worker decides on them again. */
   private fields: Partial<RunRecord> = {};
 
-  constructor(view: RunView, path: Pick<HandlerPath, 'threwAfter' | 'reports'>) {
+  constructor(view: RunView, path: Pick<HandlerPath, 'threwAfter'>) {
     this.view = view;
     this.path = path;
   }
@@ -104,7 +104,7 @@ export class UnsavedChanges {
     }
     const values = takeWhile(this.progress, fits);
     const earlier = values.length > 1 ? values.slice(0, -1) : undefined;
-    const progress = values.length > 0 && { earlier, progress: values.at(-1), reports: this.path.reports };
+    const progress = values.length > 0 && { earlier, progress: values.at(-1) };
     const write = { type: 'step', data: { steps, ...progress } } as const;
     return { kind: 'store', write, yieldsToMessages, steps, progressCount: values.length };
   }

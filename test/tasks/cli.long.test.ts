@@ -107,10 +107,10 @@ test(
       await untilState(run, 'failed');
       carrier.isFixed = true;
       const refused = await cli(`retry order ${id}`);
-      assert.match(refused.stderr, /"alert" started after "ship".*--restart.*--no-restart/s);
+      assert.match(refused.stderr, /"alert" started after "ship".*--no-restart.*--restart/s);
       assert.equal(refused.code, 5);
       const { code, stdout, stderr } = await cli(`retry order ${id} ${flag} --json`);
-      assert.equal(code, 0, stderr);
+      assert.deepEqual([code, stderr], [0, '']);
       assert.deepEqual(JSON.parse(stdout), { id, restart: flag === '--restart' });
       await run.result();
       assert.deepEqual(carrier.charged.splice(0), new Array(charges).fill(id));

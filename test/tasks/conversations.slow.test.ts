@@ -252,3 +252,77 @@ test('an attempt that has timed out reports no further progress', async () => {
   await kit.cluster.advanceTime(HOUR + 100, { handlerWaitMs: 0 });
   assert.deepEqual(await Array.fromAsync(run.progress(), ({ value }) => value), ['begin 1', 'begin 2', 'end 2']);
 });
+
+test('a signal that is drafted after the end does not reach the next conversation', async () => {
+  await using kit = await taskCluster();
+  kit.work(CHAT, (_, step) => step.waitFor('message'));
+  const run = kit.client.task(CHAT).get('ann');
+  await run.send('message', 'first', { id: '1', start: START });
+  await run.result();
+  await kit.client.append([run.draft('message', 'stale', { id: '2' })]);
+  assert.equal(await run.send('message', 'stale', { id: '2' }), false);
+  await run.send('message', 'fresh', { id: '3', start: START });
+  assert.equal(await run.result(), 'fresh');
+});
+
+test('a second draft without an id is shown as unread', async () => {
+  await using kit = await taskCluster();
+  kit.work(CHAT, chatting([]));
+  const run = await kit.client.task(CHAT).start(START.input);
+  for (const text of ['first', 'second']) {
+    await kit.client.append([run.draft('message', text)]);
+    await kit.cluster.advanceTime(1000);
+  }
+  const signals = (await run.info()).signals.map(({ value, isRead }) => `${value} ${isRead}`);
+  assert.deepEqual(signals, ['first true', 'second false']);
+});
+
+test('a signal before each call of the worker does not keep a run from its messages', async () => {
+  await using kit = await taskCluster();
+  const task = kit.client.task(CHAT);
+  let sent = 0;
+  let sentAtFirstReply = 0;
+  const client = interruptible(kit.cluster.connect(), async (_, point) => {
+    if (point === 'before began' && sent < 20) await task.get('ann').send('message', 'more', { id: `${++sent}` });
+  });
+  const handler = async (_, step) => {
+    await step.waitFor('message');
+    sentAtFirstReply ||= sent;
+  };
+  kit.work(CHAT, handler, { client });
+  await (await task.start(START.input, { id: 'ann' })).result();
+  assert.equal(sentAtFirstReply, 2);
+});
+
+test('a signal of a newer release waits an hour for such a worker, and never reaches an older one', async () => {
+  const older = defineTask('expense', { signals: { approval: z.boolean() } });
+  const newer = defineTask('expense', { signals: { approval: z.object({ isApproved: z.boolean() }) } });
+  for (const isDeployed of [true, false]) {
+    await using kit = await taskCluster();
+    const handler = (_, step) => step.waitFor('approval', { timeoutMs: DAY });
+    const stop = kit.work(older, handler);
+    const run = await kit.client.task(newer).start(null);
+    await run.send('approval', { isApproved: false });
+    await kit.cluster.advanceTime(HOUR / 2);
+    if (isDeployed) kit.work(newer, handler);
+    if (isDeployed) await stop();
+    await kit.cluster.advanceTime(DAY);
+    const { output, signals } = await run.info();
+    assert.deepEqual(
+      [output, signals[0].error === undefined],
+      [isDeployed ? { isApproved: false } : undefined, isDeployed],
+    );
+  }
+});
+
+test('a run that starts again for a late signal gets the tags and the priority of that start', async () => {
+  await using kit = await taskCluster();
+  const run = kit.client.task(CHAT).get('ann');
+  const start = { ...START, tags: ['session:2'], priority: 3 };
+  await kit.client.task(CHAT).start(START.input, { id: 'ann', tags: ['session:1'] });
+  await run.send('message', 'late', { id: '1', start });
+  kit.work(CHAT, () => 'done');
+  await run.result();
+  const { restarts, tags, priority } = await run.info();
+  assert.deepEqual([restarts, tags.toSorted(), priority], [1, ['session:1', 'session:2'], 3]);
+});

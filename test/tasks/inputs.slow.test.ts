@@ -36,7 +36,10 @@ test('runs with a new value of an enum succeed beside a worker of the old releas
   assert.deepEqual(await Promise.all(runs.map((run) => run.result())), new Array(40).fill('pdf 1'));
   assert.equal(handled.length, 40);
   const { attempts, errors } = await runs[0].info();
-  assert.deepEqual([attempts, errors.map(({ message }) => message)], [1, ['input: Invalid input: expected "csv"']]);
+  assert.deepEqual(
+    [attempts, errors.map(({ message }) => message)],
+    [1, ['input: Invalid input: expected "csv"; the run waits up to an hour for a worker whose schema accepts it']],
+  );
 });
 
 test('a validated input fails an hour after its first refusal, and retry() gives it another hour', async () => {

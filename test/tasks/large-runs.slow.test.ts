@@ -158,3 +158,20 @@ test("a large run has expired once its base has, even if another run's base keep
   assert.equal(await first.send('any', true, { id: '1', start: { input: 0 } }), true);
   assert.equal(await task.get('first').result(), 0);
 });
+
+test('a signal with the tags of a base does not hold retention', async () => {
+  await using kit = await taskCluster();
+  await kit.client.setStream({ maxAgeMs: DAY });
+  kit.work(AGENT, agent([]));
+  const forged = {
+    namespace: '/_tasks/agent/none',
+    type: 'signal',
+    data: { name: 'a' },
+    tags: ['task-base:', 'task-base:k'],
+  };
+  for (let round = 0; round < 8; round++) {
+    await kit.client.append([forged, ...(round === 0 ? [{ namespace: '/other' }] : [])]);
+    await kit.cluster.advanceTime(DAY / 2);
+  }
+  assert.deepEqual(await Array.fromAsync(kit.client.read({ glob: '/other' })), []);
+});

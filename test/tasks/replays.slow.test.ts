@@ -98,3 +98,37 @@ for (const state of ['open', 'finished'])
     }
     assert.deepEqual(caught, []);
   });
+
+test('a new attempt stores the progress that follows the last recorded step', async () => {
+  await using kit = await taskCluster();
+  const task = kit.serve('answer', async (_, step) => {
+    await step.progress('begin');
+    await step.run('load', () => 1);
+    for (const word of step.attempt === 1 ? ['yes', 'it is'] : ['no', 'it is', 'not']) await step.progress(word);
+    if (step.attempt === 1) throw new Error('cut off');
+  });
+  const run = await task.start(null);
+  await kit.cluster.advanceTime(60_000);
+  const values = await Array.fromAsync(run.progress(), ({ value }) => value);
+  assert.deepEqual(values, ['begin', 'yes', 'it is', 'no', 'it is', 'not']);
+});
+
+test('no retry repeats a step whose failure the handler has recovered from', async () => {
+  await using kit = await taskCluster();
+  const calls: string[] = [];
+  let isBroken = true;
+  const handler = async (isFault, step) => {
+    const declined = () => Promise.reject(new Error(`declined ${calls.push('card')}`));
+    await step.run('card', declined).catch(() => step.run('invoice', () => calls.push('invoice')));
+    await step.run('report', () => (isBroken && isFault ? 'x'.repeat(1_000_000) : 'short'));
+    if (isBroken) throw new TypeError('a bug');
+  };
+  const task = kit.serve('order', handler, { attempts: 1 });
+  const runs = [await task.start(true), await task.start(false)];
+  for (const run of runs) await assert.rejects(run.result(), { code: 'RUN_FAILED' });
+  isBroken = false;
+  await runs[0].retry();
+  await runs[1].retry({ restart: false });
+  for (const run of runs) await run.result();
+  assert.deepEqual(calls.sort(), ['card', 'card', 'invoice', 'invoice']);
+});

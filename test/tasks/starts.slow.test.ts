@@ -209,7 +209,10 @@ test('after a catch that only reports, retry() names both choices, and restart: 
     await assert.rejects(run.result(), { code: 'RUN_FAILED', message: /no carrier/ });
     isFixed = fixes;
     if (!fixes)
-      await assert.rejects(run.retry(), { code: 'CONDITION_FAILED', message: /restart: true.*restart: false/ });
+      await assert.rejects(run.retry(), {
+        code: 'CONDITION_FAILED',
+        message: /restart: false.*restart: true.*new idempotency keys/,
+      });
     await run.retry({ restart: false });
   }
   await run.result();

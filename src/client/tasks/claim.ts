@@ -58,6 +58,7 @@ export class Claim {
   private erasureGeneration: number;
   /** The id of this worker's last `began`. */
   private claimId: string | undefined;
+  private hasTried = false;
 
   constructor({ client, store, longestTimerMs }: ClaimContext, delivery: Delivery, { view, basis }: LoadedRun) {
     this.longestTimerMs = longestTimerMs;
@@ -90,8 +91,9 @@ export class Claim {
     if (write.type === 'admit') return await this.append([runEvent(view, 'admit', undefined, write.tags)], unless);
     if (write.type === 'step') return await this.append([this.event('step', write.data), ...others], unless);
     const began = runEvent(view, 'began', { ...write.data, record: form?.record }, form?.tags ?? view.record.tags);
-    // A claim that no message precedes saves the read of `catchUp()`. The reports of children could starve it.
-    const isExclusive = this.claimId === undefined && openChildren(view.record).length === 0;
+    // A claim that no message precedes saves the read of `catchUp()`. It is tried once, or messages could starve it.
+    const isExclusive = !this.hasTried && openChildren(view.record).length === 0;
+    this.hasTried = true;
     const events = [began, ...(form?.following ?? []), ...others];
     const receipt = await this.append(events, isExclusive ? [this.filter(MESSAGE_TYPES)] : unless);
     this.claimId = receipt?.id ?? this.claimId;

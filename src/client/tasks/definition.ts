@@ -178,6 +178,7 @@ export class TaskDefinition<
     try {
       const stored = storedOutput(value, schema);
       if (stored.value === undefined) throw new TypeError('is undefined, which waitFor() returns for a timeout');
+      if (stored.accepted?.isFinal) throw new TypeError('its schema gives another result once it is stored');
       return { name, ...stored, id, isValidated: schema && true };
     } catch (error) {
       throw invalidArgument(`value: ${messageOf(error)}`);

@@ -52,7 +52,6 @@ export class Execution {
   private readonly replay: Replay;
   private readonly alarm: Alarm;
   private readonly input: unknown;
-  private readonly refusal: Trouble;
   private readonly maxRunMs: number;
   /** What must happen before the machine is asked again: a read of the messages, or the handler's pending callbacks. */
   private readonly due = new Set<'read' | 'callbacks'>();
@@ -68,7 +67,6 @@ export class Execution {
     this.control = control;
     this.claim = claim;
     this.input = input;
-    this.refusal = verdict.kind === 'refused' ? { error: new Permanent(verdict.error.message) } : undefined;
     this.maxRunMs = control.maxRunMs();
     this.alarm = new Alarm(control.clock);
     this.machine = new RunMachine(view, {
@@ -148,7 +146,7 @@ export class Execution {
           ? undefined
           : errors?.at(-1);
     if (error !== undefined) return thrown ?? { error: Object.assign(new Permanent(), error) };
-    if (refusedMs !== undefined && outcome === undefined) return this.refusal;
+    if (refusedMs !== undefined && outcome === undefined) return { error: new Error(errors?.at(-1)?.message) };
     return stepThrown && { ...stepThrown, isOfStep: true };
   }
 

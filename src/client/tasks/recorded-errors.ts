@@ -21,8 +21,7 @@ export function failureOf(thrown: unknown): Failure {
 
 function runErrorOf(thrown: unknown): RunError {
   const error = describe(thrown, TASK_LIMITS.errorLength, { left: INNER_ERRORS.count });
-  if (thrown instanceof StepFailed)
-    return { ...error, code: thrown.cause.code, stack: thrown.cause.stack, step: thrown.step };
+  if (thrown instanceof StepFailed) return { ...error, code: thrown.cause.code, stack: thrown.cause.stack };
   const { stack } = (thrown ?? {}) as Partial<AggregateError & { code: unknown }>;
   return { ...error, stack: typeof stack === 'string' ? shorten(stack, TASK_LIMITS.errorLength) : undefined };
 }
@@ -58,6 +57,7 @@ function describe(thrown: unknown, length: number, budget: { left: number }): Ru
     name: typeof className === 'string' && className !== '' ? shorten(className, NAME_LENGTH) : 'Error',
     message: shorten(text, length),
     ...ownCode,
+    ...(thrown instanceof StepFailed && { step: thrown.step }),
     ...(innerCause && { cause: innerCause }),
     ...(innerErrors.length > 0 && { errors: innerErrors }),
   };

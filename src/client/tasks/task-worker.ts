@@ -10,6 +10,7 @@ import {
   groupOfTask,
   type LoadedRun,
   loadRun,
+  loadRunToWake,
   MESSAGE_TYPES,
   originalId,
   type RunName,
@@ -173,6 +174,7 @@ export class TaskWorker implements ExecutionContext {
   /** A start nearly always finds only itself, so one read will do. `startsAt` is its id, or that of its due copy. */
   private async load({ name, namespace, delivery }: Job): Promise<(LoadedRun & { startsAt?: string }) | undefined> {
     const { event } = delivery;
+    if (event.type === 'signal') return await loadRunToWake(this.store, name, event.id);
     if (event.type !== 'start') return await loadRun(this.store, name);
     const glob = withDueCopies([namespace]);
     const { events, basis } = await this.store.read({ glob, limit: START_EVENTS_MAX });

@@ -29,6 +29,7 @@ import {
   TaskDefinition,
   type TaskDraft,
 } from './definition.ts';
+import { RetryAfter } from './errors.ts';
 import { failureOf } from './recorded-errors.ts';
 import { Run, readerOf } from './run.ts';
 import type { SignalValues, TaskHandler } from './steps.ts';
@@ -162,6 +163,8 @@ export class Task<
         warnIfRejected('onFailure', given(error, { id }));
         return;
       }
+      // It would use up the task's one warning, although nothing is wrong.
+      if (error instanceof RetryAfter) return;
       const { message, stack } = failureOf(error).error;
       const advice = 'Its record has the error. Set onFailure to be notified of every failure.';
       const text = `run ${id} of task "${this.name}" threw: ${stack ?? message}\n${advice}`;

@@ -32,7 +32,7 @@ export function checkTaskEvents(body: Uint8Array): void {
         `events[${at}].namespace: ${excerpt(namespace)} names no run; ` +
           `use ${TASKS_PATH}TASK/ID, and percent-encode the id`,
       );
-    if (type === 'start') checkTagCount(events.tagsOf(at) ?? [], `events[${at}].tags`);
+    if (type !== 'cancel') checkTagCount(events.tagsOf(at) ?? [], `events[${at}].tags`);
     if (type === 'signal' && !isSignal(events.dataOf(at)))
       throw invalidArgument(
         `events[${at}].data: a signal must be JSON such as {"name":"approval","value":true}, and any "id" must be text`,
