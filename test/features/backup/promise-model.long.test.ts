@@ -85,7 +85,7 @@ class World {
     const client = this.client.forStream(name);
     // While the bucket fails, the erasure covers only the stream.
     const erasure = await client.erase({ ids: [event.id] }).catch(async (error) => {
-      assert.match(`${error.code} ${error.message}`, /^OUTCOME_UNKNOWN .*after at least 1 events/);
+      assert.match(`${error.code} ${error.message}`, /^OUTCOME_UNKNOWN .*is incomplete \(events: at least 1,/);
       return (await client.erasures().next()).value;
     });
     event.erasure = String(erasure.id);
