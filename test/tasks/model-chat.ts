@@ -39,6 +39,10 @@ export class Chat {
   readonly stored = new Map<string, string>();
   /** The messages that were sent again after their event had expired, and so may be handled twice. */
   readonly forgotten = new Set<string>();
+  /** The first event of the base that the last `end` names. */
+  endBaseId: string | undefined;
+  /** By key, the first event of each base. */
+  private readonly bases = new Map<string, string>();
   /** The messages that were unread when their run expired. */
   private readonly expired: Message[] = [];
   /** By idempotency key, the reply and the event that first had it. */
@@ -59,6 +63,7 @@ export class Chat {
       this.expired.push(...this.queue);
       Object.assign(this, { state: 'open', restarts: 0, queue: [], replies: [] });
     } else if (type === 'signal') this.addMessage(id, event.json(), report);
+    else if (type === 'base') this.bases.getOrInsert(event.tags.find((tag) => /^task-base:./.test(tag)), id);
     else if (type === 'cancel' && this.state === 'open') this.state = 'cancelled';
     else if (['began', 'step', 'wait', 'end'].includes(type)) {
       // A worker's `wait` is the response to a job. Any other opens the run again.
@@ -70,6 +75,13 @@ export class Chat {
       const record = type === 'began' ? event.json().record : event.json();
       if (record !== undefined) this.addRecord(id, type, record, report);
     }
+  }
+
+  /** A run expires with its base. If its `end` is still retained, it begins again with this record instead of a start. */
+  expireWithBase({ signals }): void {
+    const isKept = ({ text }: Message) => signals?.some(([, , value]) => value === text) ?? true;
+    this.expired.push(...this.queue.filter((message) => !isKept(message)));
+    this.queue = this.queue.filter(isKept);
   }
 
   /** `sinceId` is the caller's claim, or else its job. */
@@ -97,6 +109,7 @@ export class Chat {
     const expected = this.state === 'cancelled' ? 'cancelled' : 'succeeded';
     if (outcome.state !== expected) report(`has ${outcome.state}: ${outcome.error?.message}`);
     this.state = 'ended';
+    this.endBaseId = this.bases.get(`task-base:${record.base?.key}`);
     if (outcome.state !== 'succeeded') return;
     for (const { text, hasStart, restarts: since } of this.queue)
       if (hasStart && since === restarts) report(`does not start again for ${text}`);

@@ -161,6 +161,8 @@ class ConversationModel extends FaultModel {
       // A cancellation has no data, and so does not have the run's tags.
       if (type !== 'cancel' && id > (erasure || id)) this.violations.push(`${type} ${id} follows ${chat.id}'s erasure`);
       if (type === 'signal') await this.checkRepetition(chat, event);
+      if (type === 'wait' && chat.state === 'ended' && chat.endBaseId && !(await this.isRetained(chat.endBaseId)))
+        chat.expireWithBase(event.json());
       if (type === 'base' && event.text().startsWith('0 ')) this.count('bases');
       if (type === 'base' && event.text().startsWith('4 ')) this.count('bases above one event');
       const { restarts } = chat;
@@ -173,12 +175,16 @@ class ConversationModel extends FaultModel {
     }
   }
 
+  private async isRetained(id: string): Promise<boolean> {
+    const events = await Array.fromAsync(this.client.read({ startAt: id, endAt: id })).catch(ifRemoved(Array));
+    return events.length > 0;
+  }
+
   private async checkRepetition(chat: Chat, event): Promise<void> {
     const { id: text } = event.json();
     const firstId = chat.stored.get(text);
     if (firstId === undefined || text.startsWith('draft')) return;
-    const kept = await Array.fromAsync(this.client.read({ startAt: firstId, endAt: firstId })).catch(ifRemoved(Array));
-    if (kept.length > 0) chat.violations.push(`signal ${event.id} repeats ${firstId}, which is retained`);
+    if (await this.isRetained(firstId)) chat.violations.push(`signal ${event.id} repeats ${firstId}, which is retained`);
     chat.forgotten.add(text);
     this.count('repetitions after expiry');
   }

@@ -12,6 +12,11 @@ function isMarker({ order }): boolean {
   return typeof order === 'object';
 }
 
+/** The newest state of each step. */
+function merged(steps: readonly object[], later: readonly object[]): object[] {
+  return [...new Map([...steps, ...later].map((step) => [step.name, step])).values()];
+}
+
 export class History {
   readonly violations: string[] = [];
   readonly lines: string[] = [];
@@ -30,14 +35,18 @@ export class History {
   /** The idempotency keys, by the number of restarts and the step. */
   private readonly keys = new Map<string, string>();
   private readonly restartIds: string[] = [];
-  /** Whether the newest whole record has the marker. */
+  /** Whether the newest record keeps workers of 0.9.0 away, by the marker or by a base. */
   private isMarked = false;
+  /** By tag, the text of each base, and the steps that were stored after it. */
+  private readonly bases = new Map<string, { text: string; later: object[] }>();
 
   add(event): void {
     const { id, type, parentId } = event;
-    const data = event.text() === '' ? undefined : event.json();
-    this.lines.push(`${id} ${type} ${event.text()}`);
+    this.lines.push(`${id} ${type} ${event.text().replaceAll(/~{20,}/g, '~')}`);
     this.changedMs = event.timestamp.getTime();
+    if (type === 'base') return this.addBase(event);
+    const data = event.text() === '' ? undefined : event.json();
+    if (type === 'step') for (const { later } of this.bases.values()) later.push(...data.steps);
     const report = (what: string) => this.violations.push(`${type} ${id} ${what}`);
     // A worker's `wait` is the response to a job.
     if (type === 'wait' && parentId === undefined) {
@@ -49,6 +58,10 @@ export class History {
     else if (type === 'signal') {
       if (this.state !== 'open' || this.signals.has(data.name)) report('was accepted too late');
       if (event.timestamp.getTime() < (data.deadlineMs ?? Infinity)) this.signals.set(data.name, data.value);
+    } else if (type === 'step' && parentId !== undefined && this.state === 'ended') {
+      // The last steps of a run that has a base follow its `end`, in the same response.
+      this.record.steps = merged(this.record.steps, data.steps);
+      this.addRecord(id, type, data, report);
     } else if (['began', 'step', 'wait', 'end'].includes(type)) this.addWrite(id, type, data, report);
   }
 
@@ -60,6 +73,19 @@ export class History {
     const recordedAt = this.recordedAt.get(key);
     if (recordedAt !== undefined && recordedAt < claimId)
       this.violations.push(`claim ${claimId} repeats the step that ${recordedAt} has recorded`);
+  }
+
+  private addBase(event): void {
+    const tag = event.tags.find((each) => /^task-base:./.test(each));
+    this.bases.getOrInsert(tag, { text: '', later: [] }).text += event.text().replace(/^\d+ /, '');
+  }
+
+  /** Adds the content of its base to a short record. The signals after a base are only in their own events. */
+  private wholeRecord(record) {
+    if (record?.base === undefined) return record;
+    const { text, later } = this.bases.get(`task-base:${record.base.key}`);
+    const { input, steps } = JSON.parse(text);
+    return { ...record, input, steps: merged(steps, later), signals: [...this.signals] };
   }
 
   private retry(id: string, { restarts = 0 }): void {
@@ -77,7 +103,7 @@ export class History {
     // A worker may claim a cancelled run in order to end it.
     if (this.state === 'cancelled' && type !== 'began' && !isCancellation) report('follows a cancellation');
     if (this.state === 'open' && isCancellation) report('cancels the run without a request');
-    const record = type === 'began' ? data.record : data;
+    const record = this.wholeRecord(type === 'began' ? data.record : data);
     if (record === undefined) return;
     this.addRecord(id, type, record, report);
     if (type === 'end') Object.assign(this, { state: 'ended', record });
@@ -91,7 +117,7 @@ export class History {
   /** A worker that has the run already stores a second `began` if a result needs the marker. */
   private addRecord(id: string, type: string, record, report): void {
     const results = record.steps.filter((step) => !isMarker(step) && step.order !== undefined && !step.error);
-    if (type !== 'step') this.isMarked = record.steps.some(isMarker);
+    if (type !== 'step') this.isMarked = record.base !== undefined || record.steps.some(isMarker);
     if (!this.isMarked && results.some(({ types }) => types !== undefined)) report('has a date, but no marker');
     for (const step of results) this.addResult(id, step, report);
     if (type === 'step') return;

@@ -11,6 +11,8 @@ import { History, type StepCall } from './model-history.ts';
 
 const MAX_AGE_MS = 120_000;
 const RUNS_PER_ROUND = 5;
+/** A run with such a result needs a base. */
+const LARGE_LENGTH = 17_000;
 const SIGNALS = ['a', 'b'];
 const FLOW = defineTask('flow', { backoffMs: 5000 });
 const PART = defineTask('part', { backoffMs: 5000 });
@@ -41,7 +43,8 @@ class Model extends FaultModel {
       if (kind === 'waitFor' && signals.length > 0) return { kind, name: signals.pop(), ms: this.pick([0, ms, null]) };
       if (kind === 'sleep') return { kind, name, ms, ...releases };
       const fails = this.pick([0, 0, 0, 0, 1, 'first']);
-      if (kind !== 'map') return { kind: 'run', name, fails, hasDate: this.below(3) === 0, ...releases };
+      const length = this.pick([0, 0, LARGE_LENGTH]);
+      if (kind !== 'map') return { kind: 'run', name, fails, length, hasDate: this.below(3) === 0, ...releases };
       const inputs = Array.from({ length: 1 + this.below(3) }, (_, at) => this.plan(`${label}/${name}/${at}`, true));
       return { kind, name, inputs, ...releases };
     };
@@ -54,11 +57,11 @@ class Model extends FaultModel {
   private async handle(release: number, { label, stages, throws }: Plan, step) {
     const seen = {};
     const attempt = currentAttempt.getStore();
-    const call = ({ name, fails, hasDate }, { idempotencyKey: key, attempt: number }) => {
+    const call = ({ name, fails, length, hasDate }, { idempotencyKey: key, attempt: number }) => {
       this.calls.push({ namespace: attempt.namespace, name, key, claimId: attempt.claimId });
       if (fails === 'first' && this.count(`calls of ${label} ${name}`) === 1) throw new Permanent('planned');
       if (number <= fails) throw new Error('planned');
-      return { key, call: this.count('step calls'), ...(hasDate && { at: new Date(0) }) };
+      return { key, call: this.count('step calls'), text: '~'.repeat(length), ...(hasDate && { at: new Date(0) }) };
     };
     const run = async (each) => {
       const result = await step.run(each.name, (context) => call(each, context));
@@ -128,6 +131,7 @@ class Model extends FaultModel {
       this.lastSeenId = id;
       if (root !== undefined) this.tagged.push({ id, root, type });
       if (root !== undefined) this.roots.set(namespace, root);
+      if (type === 'base') this.count('bases');
       if (namespace === '/marks') continue;
       this.histories.getOrInsertComputed(namespace, () => new History()).add(event);
       this.families.add(event);
