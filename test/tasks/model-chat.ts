@@ -63,7 +63,11 @@ export class Chat {
       this.expired.push(...this.queue);
       Object.assign(this, { state: 'open', restarts: 0, queue: [], replies: [] });
     } else if (type === 'signal') this.addMessage(id, event.json(), report);
-    else if (type === 'base') this.bases.getOrInsert(event.tags.find((tag) => /^task-base:./.test(tag)), id);
+    else if (type === 'base')
+      this.bases.getOrInsert(
+        event.tags.find((tag) => /^task-base:./.test(tag)),
+        id,
+      );
     else if (type === 'cancel' && this.state === 'open') this.state = 'cancelled';
     else if (['began', 'step', 'wait', 'end'].includes(type)) {
       // A worker's `wait` is the response to a job. Any other opens the run again.
@@ -77,7 +81,7 @@ export class Chat {
     }
   }
 
-  /** A run expires with its base. If its `end` is still retained, it begins again with this record instead of a start. */
+  /** A run expires with its base. While its `end` is retained, it begins again with this record, not a start. */
   expireWithBase({ signals }): void {
     const isKept = ({ text }: Message) => signals?.some(([, , value]) => value === text) ?? true;
     this.expired.push(...this.queue.filter((message) => !isKept(message)));

@@ -184,7 +184,8 @@ class ConversationModel extends FaultModel {
     const { id: text } = event.json();
     const firstId = chat.stored.get(text);
     if (firstId === undefined || text.startsWith('draft')) return;
-    if (await this.isRetained(firstId)) chat.violations.push(`signal ${event.id} repeats ${firstId}, which is retained`);
+    if (await this.isRetained(firstId))
+      chat.violations.push(`signal ${event.id} repeats ${firstId}, which is retained`);
     chat.forgotten.add(text);
     this.count('repetitions after expiry');
   }

@@ -1,6 +1,6 @@
 /**
- * The faults that the models of tasks share. The seed selects them, but not their exact timing. Any call of a worker can
- * be preceded or followed by the worker's death or pause, by a step of a zombie, or by a client's operation on its run.
+ * The faults that the models of tasks share. The seed selects them, but not their exact timing. Any call of a worker
+ * can be preceded or followed by the worker's death or pause, by a step of a zombie, or by an operation on its run.
  * A call or its response can also be delayed, while the other workers and the run's zombies continue.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -24,7 +24,7 @@ const ODDS = {
 };
 /** The same for the pause of a job that is about to replace its run's timer. */
 const TAKEOVER_ODDS = 2;
-/** The longest real time for which one call waits for another. A zombie can also wait for something other than a call. */
+/** The longest real time for which one call waits for another. A zombie can also wait for something else. */
 const DELAY_MS = 100;
 
 export abstract class FaultModel {

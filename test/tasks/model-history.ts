@@ -44,7 +44,10 @@ export class History {
     const { id, type, parentId } = event;
     this.lines.push(`${id} ${type} ${event.text().replaceAll(/~{20,}/g, '~')}`);
     this.changedMs = event.timestamp.getTime();
-    if (type === 'base') return this.addBase(event);
+    if (type === 'base') {
+      this.addBase(event);
+      return;
+    }
     const data = event.text() === '' ? undefined : event.json();
     if (type === 'step') for (const { later } of this.bases.values()) later.push(...data.steps);
     const report = (what: string) => this.violations.push(`${type} ${id} ${what}`);

@@ -59,7 +59,7 @@ function eventsOf(client, filter = {}) {
   return read();
 }
 
-test('chats handle each message once through retention and two restores, and expire after their end', async (context) => {
+test('chats handle each message once through retention and two restores, and then expire', async (context) => {
   const fixture = backupFixture(context);
   const calls = { small: [], large: [], huge: [] };
   let store = await fixture.open({}, { actorId: 1 });
