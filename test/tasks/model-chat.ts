@@ -16,7 +16,7 @@ interface Message {
   readonly hasStart: boolean;
   /** The run's restarts when the message was stored. */
   readonly restarts: number;
-  /** A draft is stored even if its run has ended, and perhaps expired. */
+  /** A draft is stored even if its run has ended, and perhaps expired. A run that has succeeded ignores it. */
   readonly isOptional: boolean;
 }
 
@@ -41,6 +41,9 @@ export class Chat {
   readonly forgotten = new Set<string>();
   /** The first event of the base that the last `end` names. */
   endBaseId: string | undefined;
+  /** How many values of the progress a later step or wait follows. A crash can repeat only the others. */
+  private settledProgress = 0;
+  private hasSucceeded = false;
   /** By key, the first event of each base. */
   private readonly bases = new Map<string, string>();
   /** The messages that were unread when their run expired. */
@@ -98,12 +101,20 @@ export class Chat {
     this.stored.set(text, id);
     const isOptional = this.state !== 'open';
     if (isOptional && !text.startsWith('draft')) report(`was accepted by a run that is ${this.state}`);
+    if (isOptional && this.state === 'ended' && this.hasSucceeded) return;
     this.queue.push({ text, hasStart: start !== undefined, restarts: this.restarts, isOptional });
   }
 
   private addRecord(id: string, type: string, record, report): void {
     const { steps = [], restarts = 0, outcome, earlier = [], progress } = record;
-    if (type === 'step' && progress !== undefined) this.progress.push(...[...earlier, progress].map(([each]) => each));
+    const isAdvance = type === 'step' ? steps.length > 0 : type === 'wait' && record.waitingFor !== undefined;
+    const before = this.progress.length;
+    if (type === 'step' && progress !== undefined)
+      for (const [value] of [...earlier, progress]) {
+        if (this.progress.slice(0, this.settledProgress).includes(value)) report(`repeats the progress ${value}`);
+        this.progress.push(value);
+      }
+    if (isAdvance) this.settledProgress = before;
     if (type !== 'step' && restarts !== this.restarts) {
       if (restarts !== this.restarts + 1) report(`has ${restarts} restarts after ${this.restarts}`);
       Object.assign(this, { restarts, replies: [] });
@@ -114,7 +125,8 @@ export class Chat {
     if (outcome.state !== expected) report(`has ${outcome.state}: ${outcome.error?.message}`);
     this.state = 'ended';
     this.endBaseId = this.bases.get(`task-base:${record.base?.key}`);
-    if (outcome.state !== 'succeeded') return;
+    this.hasSucceeded = outcome.state === 'succeeded';
+    if (!this.hasSucceeded) return;
     for (const { text, hasStart, restarts: since } of this.queue)
       if (hasStart && since === restarts) report(`does not start again for ${text}`);
   }
@@ -147,7 +159,5 @@ export class Chat {
       const { id = sinceId } = this.recorded.get(key) ?? {};
       if (id < sinceId) report(`${sinceId} repeats the reply to ${text}, which ${id} has recorded`);
     }
-    const reports = this.progress.filter((value) => value.startsWith('replied'));
-    if (new Set(reports).size < reports.length) report(`a replay has repeated progress: ${reports}`);
   }
 }
