@@ -6,7 +6,7 @@ import { withMarker } from './extended-form.ts';
 import { MESSAGE_TYPES, type RunName, runNamespace, TASK_LIMITS } from './layout.ts';
 import { jsonBytes, type RunRecord } from './record.ts';
 import { type NewRunEvent, runEvent } from './run-events.ts';
-import { anyRecord, type Basis, type LoadedRun, type RunFilter, type RunStore } from './store.ts';
+import { anyRecord, type Basis, ifRemoved, type LoadedRun, type RunFilter, type RunStore } from './store.ts';
 
 export interface Decision<Result> {
   readonly result: Result;
@@ -28,7 +28,10 @@ export async function changeRun<Result>(
   decide: (run: InspectedRun | undefined) => Decision<Result> | Promise<Decision<Result>>,
 ): Promise<Result> {
   for (;;) {
-    const { result, write } = await decide(await inspectRun(store, name));
+    // Retention can overtake a read of the decision.
+    const decision = await Promise.try(decide, await inspectRun(store, name)).catch(ifRemoved(() => undefined));
+    if (decision === undefined) continue;
+    const { result, write } = decision;
     try {
       if (write !== undefined)
         for (const batch of write.batches) await store.append(batch, write.conflicts, write.basis);
