@@ -3209,6 +3209,7 @@ types:
     tags?: { Array<0>: string }
     type: [ '"signal"', '"start"' ]
   $TaskOptions:
+    ackTimeoutMs?: number
     attempts?: number
     backoffMs?: number
     input?: generic

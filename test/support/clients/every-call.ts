@@ -146,7 +146,7 @@ export function everyCall(client: FlotillaClient): Calls {
     }),
     ...callsOf('Task', client.task(TASK), without('start list')),
     ...callsOf('Run', client.task(TASK).get('run'), {
-      ...without('info result cancel retry'),
+      ...without('info result cancel retry progress'),
       send: ['approval', true],
     }),
     ...callsOf('TypedClient', typed, { ...eventCallsOf(DRAFT, byTag), migrate: [] }),
@@ -202,23 +202,23 @@ export async function callsOfResults(client: FlotillaClient, name: string, signa
 const CLASSES: Readonly<Record<string, readonly [file: string, local: string]>> = {
   ['FlotillaClient']: [
     'client',
-    'forStream withMetadata group task aggregate projection typed channel recurring webhook drained close',
+    'forStream withMetadata group task aggregate projection typed channel recurring webhook drained close keepsRunBases',
   ],
   // `recordBackup` never rejects, and has a fixed timeout.
-  ['Administration']: ['admin/administration', 'recordBackup'],
+  ['Administration']: ['admin/administration', 'recordBackup streamLimits'],
   ['Access']: ['admin/access', ''],
   ['Channel']: ['admin/channel', ''],
   ['RecurringSchedule']: ['admin/recurring', ''],
   ['Webhook']: ['admin/webhook', ''],
   ['Erasure']: ['admin/erasure', 'backupIn progressIn'],
   ['Aggregate']: ['aggregates/aggregate', ''],
-  ['ConsumerGroup']: ['consumers/consumer-group', ''],
+  ['ConsumerGroup']: ['consumers/consumer-group', 'runUntimed'],
   ['Delivery']: ['consumers/delivery', 'respondEncoded'],
   ['Projection']: ['projections/projection', ''],
   ['Producer']: ['produce/producer', 'drained close expectCommand appendChecked submit submitResponse'],
   ['StreamCalls']: ['admin/stream-calls', ''],
   ['Task']: ['tasks/task', 'draft get'],
-  ['Run']: ['tasks/run', ''],
+  ['Run']: ['tasks/run', 'draft'],
   ['TypedClient']: [
     'typed/typed-client',
     'forStream withMetadata recurring channel webhook group task projection aggregate drained close',
