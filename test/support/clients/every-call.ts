@@ -202,7 +202,8 @@ export async function callsOfResults(client: FlotillaClient, name: string, signa
 const CLASSES: Readonly<Record<string, readonly [file: string, local: string]>> = {
   ['FlotillaClient']: [
     'client',
-    'forStream withMetadata group task aggregate projection typed channel recurring webhook drained close keepsRunBases',
+    'forStream withMetadata group task aggregate projection typed channel recurring webhook drained close ' +
+      'keepsRunBases',
   ],
   // `recordBackup` never rejects, and has a fixed timeout.
   ['Administration']: ['admin/administration', 'recordBackup streamLimits'],
