@@ -20,6 +20,8 @@ export const TASK_LIMITS = {
   errorLength: 1000,
   /** The cancellations of all open children share one batch with their parent's end. */
   openChildren: 50_000,
+  /** The values of `progress()` that a worker holds for one run until it can store them. */
+  unstoredProgress: 250_000,
   /** Crashes in a row that record no step, as when the input exhausts the worker's memory. */
   crashes: 10,
   /** An event has at most 128, and the library adds its own. */

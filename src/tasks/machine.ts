@@ -143,7 +143,7 @@ export class RunMachine {
     if (!isInStep && (!this.isReplaying || this.path.repeatsProgress(this.steps))) return false;
     const bytes = jsonBytes(value);
     if (bytes > TASK_LIMITS.valueBytes) this.fault(valueTooLarge('the progress'));
-    else if (this.unsaved.bytes > TASK_LIMITS.recordBytes) this.fault(mistake(UNSTORED_PROGRESS));
+    else if (!this.unsaved.hasRoomForProgress) this.fault(mistake(UNSTORED_PROGRESS));
     else {
       this.unsaved.addProgress(value, bytes);
       return true;

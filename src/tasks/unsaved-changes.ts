@@ -15,7 +15,7 @@ export type Sized<Value> = readonly [value: Value, bytes: number];
 
 export class UnsavedChanges {
   /** The size of the started steps and of the progress. */
-  bytes = 0;
+  private bytes = 0;
   private readonly view: RunView;
   private readonly path: Pick<HandlerPath, 'threwAfter'>;
   /** The steps that have started. */
@@ -37,6 +37,10 @@ export class UnsavedChanges {
   /** Whether a whole record could not take everything along. */
   get needsOwnWrite(): boolean {
     return this.progress.length > 0 || this.bytes > TASK_LIMITS.valueBytes;
+  }
+
+  get hasRoomForProgress(): boolean {
+    return this.bytes <= TASK_LIMITS.recordBytes && this.progress.length < TASK_LIMITS.unstoredProgress;
   }
 
   get stepCount(): number {

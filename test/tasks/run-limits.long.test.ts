@@ -30,3 +30,11 @@ test('a run that passes 64 MiB fails, and reaches no catch or finally', async ()
   await assert.rejects(run.result(), { code: 'RUN_FAILED', message: /step "page 68" .* 64 MiB .* restart\(\)/ });
   assert.deepEqual([reached, (await run.info()).steps.filter(({ result }) => result).length], [[], 67]);
 });
+
+test('a handler that reports progress faster than it can be stored fails its run', async () => {
+  await using kit = await taskCluster();
+  const task = kit.serve('flood', (count, step) => {
+    for (let value = 1; value <= count; value++) void step.progress(value);
+  });
+  await assert.rejects((await task.start(250_001)).result(), { code: 'RUN_FAILED', message: /await the calls/ });
+});

@@ -93,6 +93,25 @@ describe('tasks in the console', () => {
     assert.ok((await untilState(run, 'waiting')).steps[0].endedAt > customer.endedAt);
   });
 
+  it('shows and retries a run that is larger than an event', async () => {
+    const calls: string[] = [];
+    const handler = async (_, step) => {
+      for (const name of ['first', 'second', 'third'])
+        await step.run(name, () => calls.push(name) && 'é'.repeat(200_000));
+      await step.run('publish', () => (calls.push('publish') === 4 ? Promise.reject(new Permanent('offline')) : 1));
+    };
+    const task = client.task(defineTask('agent'));
+    working.push(task.work(handler, { signal: stop.signal, onFailure: () => undefined }));
+    const run = await task.start(null, { id: 'long' });
+    await untilState(run, 'failed');
+    await using tab = await logIn(`${TASKS}/agent?state=failed`);
+    await tab.link('long').click();
+    await tab.sees(/first.*second.*third.*offline/s, tab.card('Steps'));
+    await tab.submit('Retry');
+    await untilState(run, 'succeeded');
+    assert.deepEqual(calls, ['first', 'second', 'third', 'publish', 'publish']);
+  });
+
   it("shows a user who is limited to one task's namespaces only its runs", async () => {
     const namespaces = ['/_tasks/onboard', '/_tasks/onboard/*', '/$due/_tasks/onboard', '/$due/_tasks/onboard/*'];
     await client.access.createUser('support', PASSWORD, [{ actions: ['read', 'append'], namespaces }]);
