@@ -299,7 +299,7 @@ test('a typed client has every member of the untyped one', async () => {
   await using client = new FlotillaClient();
   const typed = client.typed(v3);
   const internal = ['addTags', 'importedRanges', 'receivers', 'startProducer', 'batches', 'typed', 'viewWith'];
-  internal.push('Symbol(nodejs.util.inspect.custom)');
+  internal.push('keepsRunBases', 'Symbol(nodejs.util.inspect.custom)');
   const members = [...Reflect.ownKeys(FlotillaClient.prototype), 'access', 'createStream'];
   assert.deepEqual(
     members.filter((name) => !(name in typed) && !internal.includes(String(name))),

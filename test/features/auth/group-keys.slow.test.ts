@@ -34,7 +34,8 @@ async function keyWith(...grants: Grant[]) {
 
 /** Skips the call that creates the consumer group, which would be denied before the join. */
 function join(client: FlotillaClient, name: string): Promise<void> {
-  return new Worker({ context: client['context'], name }, { concurrency: 1, prefetch: 0 }).run();
+  const options = { handler: () => undefined, concurrency: 1, prefetch: 0 };
+  return new Worker({ context: client['context'], name }, options).run();
 }
 
 describe('a permission that names consumer groups', () => {
