@@ -57,6 +57,8 @@ class Comparison {
     const old = resolve(before, this.released);
     const now = resolve(after, this.current);
     if (!isMembers(old) || !isMembers(now)) return old === now || primitiveOf(old) === now ? [] : undefined;
+    // A type that has gained parameters is compared by its members.
+    if (now['(of)'] !== undefined && !('(of)' in old)) return this.variants(path, before, now['(of)'], direction);
     // Programs cannot construct these types. They only forward values from Flotilla, which are checked as outputs.
     if (direction === 'in' && (CLASS in old || 'exposition' in old)) return [];
     if (typeof before !== 'string') return this.members(path, old, now, direction);

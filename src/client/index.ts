@@ -141,7 +141,7 @@ export {
 } from './tasks/definition.ts';
 export { Permanent, RetryAfter, StepFailed } from './tasks/errors.ts';
 export type { ProgressOptions, ProgressUpdate } from './tasks/progress.ts';
-export type { Restart } from './tasks/restart.ts';
+export { Restart } from './tasks/restart.ts';
 export { type RetryRunOptions, Run, type SendOptions, type SignalDraftOptions } from './tasks/run.ts';
 export type { SignalValues, StepContext, Steps, TaskHandler } from './tasks/steps.ts';
 export { type ListRunsOptions, type StartOptions, Task, type WorkOptions } from './tasks/task.ts';

@@ -51,7 +51,7 @@ const INVALID_COMMANDS: readonly (readonly [line: string, message: RegExp, env?:
     ['produce -n /a --deliver-at 2040-01-01 --delay 5m', /cannot be combined with --deliver-at/],
     ['produce -n /a --delay 5m --non-durable', /cannot be combined with --non-durable/],
     ['scheduled cancel 7', /^error: argument <id>: id: "7" is not an event id/],
-    ['task runs Onboard', /^error: argument <name>: .*is not a task name/],
+    ['task runs on.board', /^error: argument <name>: .*is not a task name/],
     ['task runs onboard --state done', /^error: option '--state <state>': "done" is not queued/],
     ['task start onboard -d {ann}', /^error: option '-d, --data <json>': .*JSON/],
     ['task signal onboard ann go -d [12345678901234567890]', /would be rounded; put it in quotes/],
