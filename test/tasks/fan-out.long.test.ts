@@ -122,5 +122,5 @@ for (const [bytes, outcome] of [
     await kit.cluster.advanceTime(HOUR);
     const { state, error } = await run.info();
     assert.equal(state, outcome);
-    if (outcome === 'failed') assert.match(error.message, /the output of run .* larger than 976 KiB/);
+    if (outcome === 'failed') assert.match(error.message, /the output of run .* exceeds the limit of 976 KiB/);
   });
