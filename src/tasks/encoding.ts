@@ -97,14 +97,13 @@ function typesOf(parts: readonly (readonly [string | number, StoredValue])[]): T
   return typed.length === 0 ? undefined : Object.fromEntries(typed.map(([key, { types = {} }]) => [key, types]));
 }
 
-// biome-ignore lint/suspicious/noExplicitAny: each type has its own JSON form
-const DECODERS = new Map<unknown, (json: any) => unknown>([
+const DECODERS = new Map<unknown, (json: never) => unknown>([
   ['undefined', () => undefined],
   ['NaN', () => Number.NaN],
   ['Infinity', () => Number.POSITIVE_INFINITY],
   ['-Infinity', () => Number.NEGATIVE_INFINITY],
   ['bigint', (text) => BigInt(text)],
-  ['Date', (text) => new Date(text ?? Number.NaN)],
+  ['Date', (text: string | null) => new Date(text ?? Number.NaN)],
   ['Buffer', (text) => Buffer.from(text, 'base64')],
   ['Uint8Array', (text) => Uint8Array.fromBase64(text)],
   ['ArrayBuffer', (text) => Uint8Array.fromBase64(text).buffer],
@@ -132,7 +131,7 @@ function withTypes(json: unknown, types: Types): unknown {
   if (typeof types === 'string' || Array.isArray(types)) {
     const [type, inner = {}] = typeof types === 'string' ? [types] : types;
     const decoder = DECODERS.get(type);
-    return decoder === undefined ? json : decoder(withTypes(json, inner));
+    return decoder === undefined ? json : decoder(withTypes(json, inner) as never);
   }
   const parts = json as Record<string, unknown>;
   for (const [key, inner] of Object.entries(types))

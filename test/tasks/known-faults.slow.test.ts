@@ -137,7 +137,7 @@ test('a parent whose child is cancelled fails, and its error names the child', a
 });
 
 // inngest/inngest#4897
-test("the loser of a race runs once while the winner's branch goes on", async () => {
+test('a step that has lost a race is called only once, although later steps follow the race', async () => {
   await using kit = await taskCluster();
   const calls: string[] = [];
   const gate = Promise.withResolvers<void>();
